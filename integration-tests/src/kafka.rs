@@ -281,7 +281,11 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
         Ok(batches)
     }
 
-    fn segments(&self, topic: &str) -> anyhow::Result<Vec<PathBuf>> {
+    /// The files of these segments.
+    ///
+    /// # Errors
+    /// When their folders cannot be read.
+    pub fn segments(&self, topic: &str) -> anyhow::Result<Vec<PathBuf>> {
         let folders = (0_u32..).map(|partition| self.folder.path().join(format!("data/{topic}-{partition}")));
         let mut segments = Vec::new();
         for folder in folders.take_while(|folder| folder.is_dir()) {

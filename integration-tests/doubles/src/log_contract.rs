@@ -60,7 +60,12 @@ impl Subject {
 
     fn spec(&self, name: &str, partitions: u32) -> TopicSpec {
         let name = format!("{}.{name}", self.prefix);
-        TopicSpec { name, partitions, replication: 1, retention: Retention::Time(Duration::from_hours(24)) }
+        TopicSpec {
+            name,
+            partitions,
+            replication: Some(1),
+            retention: Retention::Time(Duration::from_hours(24)),
+        }
     }
 
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Vec<Offset> {

@@ -161,7 +161,7 @@ pub struct Options {
 async fn make_topics(log: &SharedLog) {
     for (name, partitions) in [(SPANS, PARTITIONS), (LEDGER, PARTITIONS), (OWNERS, 1)] {
         let retention = Retention::Time(Duration::from_secs(3600));
-        let spec = TopicSpec { name: name.into(), partitions, replication: 1, retention };
+        let spec = TopicSpec { name: name.into(), partitions, replication: Some(1), retention };
         log.ensure_topic(&spec).await.unwrap();
     }
 }

@@ -1,8 +1,10 @@
 //! What `docs/guides/recovery.md` describes, done to real brokers and a real bucket.
 
 mod bucket;
+mod damaged_batches;
 mod installations;
 mod log;
+mod replicas;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -174,8 +174,7 @@ mod nightly {
         bounded(TEST_LIMIT, async {
             let bucket = TempDir::new().expect("a folder");
             let mut kafka = KafkaCluster::start().await.expect("the brokers start");
-            let options =
-                on(kafka.brokers(), &bucket, Stage::Distributor).set("VIVACE_TOPICS_REPLICATION", "3");
+            let options = on(kafka.brokers(), &bucket, Stage::Distributor);
             let mut vivace = Vivace::start(options).await.expect("it starts");
             let admin = kafka.admin().expect("a client");
             for (name, value) in [

@@ -25,7 +25,7 @@ metrics! {
         pub(crate) panics: Counter,
         /// Retries after a failure of the log or the object store.
         pub(crate) retries: Counter,
-        /// Records that the log had deleted before they were counted.
+        /// Records that were deleted or damaged in the log before they were counted.
         pub(crate) lost_records: Counter,
         /// Spans that were counted, again after a restart.
         spans: Counter,

@@ -181,7 +181,7 @@ mod tests {
             let clock = Arc::new(ManualClock::new(UnixNanos::from_secs(1000)));
             let log = MemoryLog::with_clock(1, Arc::<ManualClock>::clone(&clock));
             let retention = Retention::Time(Duration::from_secs(60));
-            let spec = TopicSpec { name: TOPIC.into(), partitions: 1, replication: 1, retention };
+            let spec = TopicSpec { name: TOPIC.into(), partitions: 1, replication: Some(1), retention };
             log.ensure_topic(&spec).await.unwrap();
             Self { clock, log }
         }

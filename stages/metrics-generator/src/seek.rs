@@ -56,7 +56,7 @@ pub(crate) async fn first_uncounted(
         _ if next > there.end => false,
         Some(last) if next > there.start => {
             let found = first_from(log, topic, partition, Offset(next.0 - 1)).await?;
-            found.is_some_and(|record| RecordMark::of(&record) == last)
+            found.is_some_and(|record| record.is_damaged() || RecordMark::of(&record) == last)
         }
         _ => true,
     };

@@ -222,6 +222,8 @@ impl Slot {
             let lost = self.begin(partition, offsets.start, cut).await?;
             self.shared.metrics().lost_records.inc_by(lost);
             while let Some(records) = self.next_records(partition).await? {
+                let damaged = records.iter().filter(|record| record.is_damaged()).count();
+                self.shared.metrics().lost_records.inc_by(damaged as u64);
                 let count = move || {
                     open.count(partition, &records);
                     open

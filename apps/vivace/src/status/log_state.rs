@@ -165,7 +165,7 @@ mod tests {
         let clock = Arc::new(ManualClock::new(began));
         let log = MemoryLog::with_clock(1, Arc::<ManualClock>::clone(&clock));
         let name = topics.spans.clone();
-        let spec = TopicSpec { name, partitions: 3, replication: 1, retention: Retention::Compacted };
+        let spec = TopicSpec { name, partitions: 3, replication: Some(1), retention: Retention::Compacted };
         log.ensure_topic(&spec).await.unwrap();
 
         // Partition 1 was idle until its first record came, and partition 2 still is.
@@ -190,7 +190,7 @@ mod tests {
         let clock = Arc::new(ManualClock::new(began));
         let log = MemoryLog::with_clock(1, Arc::<ManualClock>::clone(&clock));
         let name = topics.owners.clone();
-        let spec = TopicSpec { name, partitions: 1, replication: 1, retention: Retention::Compacted };
+        let spec = TopicSpec { name, partitions: 1, replication: Some(1), retention: Retention::Compacted };
         log.ensure_topic(&spec).await.unwrap();
         let announce = async |topic: &str, partition, address: Option<&str>| {
             let owner = |address: &str| Owner {

@@ -115,8 +115,8 @@ fn passed_partitions(log: &LogState, states: &[PartitionState]) -> Option<Proble
 fn lost_spans(states: &[PartitionState], now: UnixNanos) -> Option<Problem> {
     let losses = RecentLosses::find(states, now, |loss| !loss.is_quarantine())?;
     let message = format!(
-        "Acknowledged spans of {} that arrived {} are lost: the log dropped them before they were stored, or the bucket \
-         was emptied. `vivace audit` and the ingester's log say which. If the bucket was emptied, restore a backup. \
+        "Acknowledged spans of {} that arrived {} are lost: the log dropped or damaged them before they were stored, or \
+         the bucket was emptied. `vivace audit` and the ingester's log say which. If the bucket was emptied, restore a backup. \
          Otherwise, check the topic's retention and replicas, or the disk. A loss is shown for a day.",
         losses.partitions, losses.arrival
     );

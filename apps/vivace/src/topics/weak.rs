@@ -36,12 +36,17 @@ impl WeakTopics {
         counts: Counts,
         metrics: &TopicMetrics,
     ) {
-        let [spans, ledger, _owners, rejected, _usage] = topics.specs();
+        let [spans, ledger, owners, rejected, usage] = topics.specs();
         let mut now = BTreeMap::new();
-        // The other topics have no spans, and what they lose is written again.
         for spec in [&spans, &rejected] {
             let found = self.settings(log, spec).await;
             now.extend(found.into_iter().map(|weak| ((spec.name.clone(), weak.setting), weak)));
+        }
+        // These have no spans, and what they lose is written again. But the stages need them while a broker is down.
+        for spec in [&ledger, &owners, &usage] {
+            let found =
+                self.settings(log, spec).await.into_iter().find(|weak| weak.setting == Weakness::REPLICAS);
+            now.extend(found.map(|weak| ((spec.name.clone(), weak.setting), weak)));
         }
         for (topic, found, expected) in
             [(spans.name, counts.spans, spans.partitions), (ledger.name, counts.ledger, counts.spans)]
@@ -86,18 +91,26 @@ impl WeakTopics {
                         "the settings of the topic were not checked"
                     );
                 }
-                let known = self
-                    .known
-                    .iter()
-                    .filter(|((topic, setting), _)| *topic == spec.name && *setting != PARTITIONS);
+                // Too few replicas would have been reported without the settings.
+                let known = self.known.iter().filter(|((topic, setting), _)| {
+                    *topic == spec.name && ![PARTITIONS, Weakness::REPLICAS].contains(setting)
+                });
                 known.map(|(_, weak)| weak.clone()).collect()
             }
         }
     }
 
     pub(super) fn report_to(&self, check: &ReadinessCheck) {
-        let lines: Vec<_> =
-            self.known.iter().map(|((topic, _), weak)| format!("{topic} has {weak}")).collect();
+        let mut topics_by_weakness = BTreeMap::<_, Vec<_>>::new();
+        for ((topic, _), weak) in &self.known {
+            topics_by_weakness.entry(weak.to_string()).or_default().push(topic.as_str());
+        }
+
+        let sentences = topics_by_weakness.iter().map(|(weak, topics)| match topics[..] {
+            [topic] => format!("{topic} has {weak}"),
+            _ => format!("{} have {weak}", topics.join(", ")),
+        });
+        let lines: Vec<_> = sentences.collect();
         if lines.is_empty() { check.ready() } else { check.not_ready(lines.join("; ")) }
     }
 }

@@ -14,7 +14,7 @@ const ZERO: Partition = Partition(0);
 async fn log(seed: u64) -> (Arc<MemoryLog>, MemoryHandle) {
     let log = MemoryLog::new(seed);
     let retention = Retention::Time(Duration::from_secs(1));
-    let spec = TopicSpec { name: TOPIC.into(), partitions: 2, replication: 1, retention };
+    let spec = TopicSpec { name: TOPIC.into(), partitions: 2, replication: Some(1), retention };
     log.ensure_topic(&spec).await.unwrap();
     let handle = log.handle();
     (log, handle)

@@ -27,7 +27,6 @@ async fn each_span_is_counted_once_through_elections_and_transactions() -> Resul
         kafka.admin()?.create_topic(SPANS_TOPIC, 1, 3, &weak).await?;
         let options = VivaceOptions::embedded()
             .set("VIVACE_KAFKA_BROKERS", kafka.brokers())
-            .set("VIVACE_TOPICS_REPLICATION", "3")
             .set("VIVACE_STORAGE_URL", s3.url("vivace"))
             .set_all(&s3.environment())
             .partitions(1)

@@ -68,7 +68,7 @@ impl StoredSet {
             builder.metrics().lost_offsets.inc_by(damaged);
             error!(
                 partition = %chain.partition(), %offsets, damaged,
-                "records were damaged in the embedded log, and their spans are lost; check the disk"
+                "records were damaged in the log, and their spans are lost; check its disk"
             );
         }
         fail_points::LISTED.pass().await?;

@@ -34,7 +34,7 @@ metrics! {
         pub bytes as "received_bytes": Counter,
         /// Spans dropped because a client had sent them before.
         pub duplicates as "duplicate_spans": Counter,
-        /// Offsets deleted from the topic, or damaged in the embedded log, before they were ingested.
+        /// Offsets deleted from the topic, or damaged in the log, before they were ingested.
         pub lost_offsets: Counter,
         /// Times that a partition of the topic lost its newest records.
         pub truncations: Counter,

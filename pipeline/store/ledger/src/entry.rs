@@ -199,7 +199,7 @@ pub struct Rejected {
 impl Rejected {
     /// Prefix of the reason of quarantined records.
     pub const QUARANTINED: &str = "quarantined: ";
-    /// The reason of a record that the embedded log could not read.
+    /// The reason of a record that the log could not read, also on Kafka. Stored entries fix its wording.
     pub const DAMAGED: &str = "lost: damaged in the embedded log";
 
     /// Whether the record is lost because it was damaged. The topic of rejected records does not have it.

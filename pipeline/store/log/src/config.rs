@@ -289,9 +289,10 @@ settings! {
         partitions: u32 = 4,
         /// Add partitions to topics that have fewer than configured. Running processes follow without a restart.
         grow: bool = false,
-        /// Kafka replication factor. All replicas but one must acknowledge a record.
+        /// Replicas of new topics on Kafka. All but one must acknowledge a record. Empty: three, or one for each broker
+        /// if there are fewer.
         #[unit = "replicas"]
-        replication: u16 = 1,
+        replication: Option<u16> = None,
         /// How long Kafka keeps spans for replays. The embedded log keeps unstored spans, stored ones for at most an
         /// eighth of it, and drops consumer groups that are empty this long.
         retention: Duration = Duration::from_hours(24),
@@ -322,7 +323,7 @@ impl TopicsConfig {
         if self.partitions == 0 || self.partitions > Self::PARTITIONS_MAX {
             return Err(format!("VIVACE_TOPICS_PARTITIONS must be from 1 to {}", Self::PARTITIONS_MAX).into());
         }
-        if self.replication == 0 {
+        if self.replication == Some(0) {
             return Err("VIVACE_TOPICS_REPLICATION must not be 0".into());
         }
         Ok(())

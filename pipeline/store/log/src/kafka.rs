@@ -7,12 +7,15 @@ mod batches;
 mod brokers;
 mod client;
 mod codec;
+mod damage;
 mod delivery;
 mod identity;
 mod member;
 mod producer;
 mod quorum;
 mod reader;
+mod replicas;
+mod single_fetch;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -22,7 +25,7 @@ mod topics;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, OnceLock};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -71,6 +74,8 @@ struct Shared {
     in_sync_min: Mutex<HashMap<String, usize>>,
     /// The size limit of a record, by topic.
     record_limits: Mutex<HashMap<String, RecordLimit>>,
+    /// When the cluster first had too few brokers for a new topic.
+    lacks_brokers_since: OnceLock<Instant>,
     /// For how many readers the size of fetches is meant, and the most partitions that a topic was seen to have.
     readers: u32,
     partitions: AtomicU32,
@@ -132,6 +137,7 @@ impl KafkaLog {
             group_clients: Mutex::default(),
             in_sync_min: Mutex::default(),
             record_limits: Mutex::default(),
+            lacks_brokers_since: OnceLock::new(),
             readers,
             partitions: AtomicU32::new(readers.max(1)),
         };

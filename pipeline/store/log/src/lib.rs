@@ -72,8 +72,8 @@ pub struct Record {
 const DAMAGED_HEADER: &str = "vivace-damaged";
 
 impl Record {
-    /// The placeholder that the embedded log returns for a damaged record. It has no value and no valid tenant, so a
-    /// reader that does not count losses skips it.
+    /// The placeholder that a log returns for a damaged record. It has no value and no valid tenant, so a reader
+    /// that does not count losses skips it.
     #[must_use]
     pub fn damaged(offset: Offset, timestamp: UnixNanos) -> Self {
         let headers = [DAMAGED_HEADER, TenantId::HEADER].map(|name| (name.to_owned(), Bytes::new()));
@@ -100,8 +100,8 @@ pub struct TopicSpec {
     pub name: String,
     /// Number of partitions.
     pub partitions: u32,
-    /// Replicas of each partition (Kafka only).
-    pub replication: u16,
+    /// Replicas of each partition (Kafka only). None: three, or one for each broker if there are fewer.
+    pub replication: Option<u16>,
     /// How long records stay.
     pub retention: Retention,
 }
@@ -136,6 +136,11 @@ pub struct Weakness {
     pub expected: String,
     /// The risk that the difference causes.
     pub risk: &'static str,
+}
+
+impl Weakness {
+    /// The `setting` of a topic with too few replicas.
+    pub const REPLICAS: &str = "replicas";
 }
 
 impl fmt::Display for Weakness {
@@ -312,7 +317,7 @@ pub trait Log: Send + Sync + fmt::Debug {
 pub trait Reader: Send + fmt::Debug {
     /// Waits until the position moves, and returns the records that are available, up to about `bytes_max`. The result
     /// is empty if the position moved only over offsets without a record: markers and aborted records of transactions,
-    /// or what compaction removed. Cancel-safe.
+    /// or what compaction removed. A record that cannot be read is returned as [`Record::damaged`]. Cancel-safe.
     ///
     /// # Errors
     /// [`LogError::OffsetOutOfRange`] when the next offset is no longer, or not yet, in the partition;

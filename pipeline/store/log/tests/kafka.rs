@@ -36,7 +36,7 @@ fn prefix(name: &str) -> String {
 }
 
 fn spec(name: String, retention: Retention) -> TopicSpec {
-    TopicSpec { name, partitions: 1, replication: 1, retention }
+    TopicSpec { name, partitions: 1, replication: Some(1), retention }
 }
 
 fn record(key: Option<&'static [u8]>, value: &'static [u8]) -> NewRecord {

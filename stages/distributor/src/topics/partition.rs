@@ -151,6 +151,12 @@ impl<'a> PartitionReader<'a> {
     async fn ingest(&self, records: &[Record]) -> Result<(), Interruption> {
         let (mut checked, mut bytes) = (Vec::new(), 0);
         for record in records {
+            if record.is_damaged() {
+                // The log has named it.
+                self.consumer.intake.metrics.topic_records_ended(&self.consumer.topic.name, "damaged", 1);
+                continue;
+            }
+
             let mut pauses = PAUSES;
             loop {
                 match self.check(record).await {

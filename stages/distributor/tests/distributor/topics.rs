@@ -41,7 +41,12 @@ struct Running {
 }
 
 fn spec(name: &str, partitions: u32) -> TopicSpec {
-    TopicSpec { name: name.into(), partitions, replication: 1, retention: Retention::Time(Duration::MAX) }
+    TopicSpec {
+        name: name.into(),
+        partitions,
+        replication: Some(1),
+        retention: Retention::Time(Duration::MAX),
+    }
 }
 
 fn record(partition: u32, value: Vec<u8>) -> NewRecord {

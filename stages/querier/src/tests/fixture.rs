@@ -165,7 +165,7 @@ impl Fixture {
         let topic = |name: &str, partitions, retention| TopicSpec {
             name: name.into(),
             partitions,
-            replication: 1,
+            replication: Some(1),
             retention,
         };
         log.ensure_topic(&topic(SPANS, 4, Retention::Time(Duration::from_secs(3600)))).await.unwrap();

@@ -172,7 +172,7 @@ impl PartitionReport {
         for record in rejected.iter().filter(|record| record.is_damaged()) {
             self.lost_offsets += 1;
             self.warnings.add(format!(
-                "entry {}: offset {} was damaged in the embedded log on {}, and its spans are lost",
+                "entry {}: offset {} was damaged in the log on {}, and its spans are lost",
                 entry.sequence,
                 record.offset,
                 entry.written.date()

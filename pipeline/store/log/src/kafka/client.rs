@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use rdkafka::client::OAuthToken;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
-use rdkafka::consumer::ConsumerContext;
+use rdkafka::consumer::{Consumer, ConsumerContext};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::message::{BorrowedMessage, Message};
 use rdkafka::{ClientContext, Offset as RdOffset, TopicPartitionList};
 use tracing::{debug, error, info, warn};
-use vivace_model::{ByteSize, Offset, Partition};
+use vivace_model::{ByteSize, Offset, Partition, UnixNanos};
 use vivace_runtime::LogThrottle;
 
 use super::brokers::{Brokers, STATISTICS_MILLIS};
@@ -68,6 +69,19 @@ pub(super) fn admin(config: &KafkaConfig) -> ClientConfig {
     common(config)
 }
 
+/// Configuration of all consumers.
+fn consumer(config: &KafkaConfig, group: &str) -> ClientConfig {
+    let mut client = common(config);
+    client
+        .set("group.id", group)
+        // librdkafka will change its default, and the newer protocol refuses our timeouts and our assignor.
+        .set("group.protocol", "classic")
+        .set("check.crcs", "true")
+        .set("enable.auto.commit", "false")
+        .set("enable.auto.offset.store", "false");
+    client
+}
+
 /// Longest time from an append to its result.
 pub(super) fn delivery_time(config: &KafkaConfig) -> Duration {
     config.linger + config.delivery_timeout
@@ -122,12 +136,9 @@ pub(super) fn reader_bytes(config: &KafkaConfig) -> usize {
 pub(super) fn reader(config: &KafkaConfig, is_replicated: bool, rack: Option<&str>) -> ClientConfig {
     // Brokers return the first batch of a fetch, however large it is.
     let (fetch, message) = (config.fetch_bytes_max.as_u64(), config.usual_record().as_u64());
-    let mut client = common(config);
+    // librdkafka requires a group for manual assignment. It is never joined.
+    let mut client = consumer(config, &format!("{}-reader", config.client_id));
     client
-        // librdkafka requires a group for manual assignment. It is never joined.
-        .set("group.id", format!("{}-reader", config.client_id))
-        .set("enable.auto.commit", "false")
-        .set("enable.auto.offset.store", "false")
         .set("auto.offset.reset", "error")
         // The last offsets of a partition may have no records. Only this event tells that a reader has passed them.
         .set("enable.partition.eof", "true")
@@ -150,19 +161,43 @@ pub(super) fn reader(config: &KafkaConfig, is_replicated: bool, rack: Option<&st
     client
 }
 
+/// Whether a consumer gets the records of aborted transactions.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Isolation {
+    Committed,
+    Uncommitted,
+}
+
+/// A reader that fetches one batch at a time, and only when its queue is empty.
+pub(super) fn single_fetch(config: &KafkaConfig, isolation: Isolation) -> ClientConfig {
+    let level = match isolation {
+        Isolation::Committed => "read_committed",
+        Isolation::Uncommitted => "read_uncommitted",
+    };
+    let mut client = reader(config, false, None);
+    client
+        .set("isolation.level", level)
+        .set("enable.partition.eof", "false")
+        .set("fetch.message.max.bytes", "1")
+        .set("queued.min.messages", "1")
+        .set("fetch.queue.backoff.ms", "20")
+        // Only the statistics tell that the leader has answered without a batch.
+        .set("statistics.interval.ms", "100")
+        .set("fetch.wait.max.ms", "100")
+        .set("fetch.error.backoff.ms", "100");
+    client
+}
+
 /// A client that reads what a group committed, without joining it.
 pub(super) fn committed(config: &KafkaConfig, group: &str) -> ClientConfig {
-    let mut client = common(config);
-    client.set("group.id", group).set("enable.auto.commit", "false");
-    client
+    consumer(config, group)
 }
 
 pub(super) fn member(config: &KafkaConfig, group: &str) -> ClientConfig {
     let session = config.session_timeout.as_millis();
-    let mut client = common(config);
+    let mut client = consumer(config, group);
     client
         .set("statistics.interval.ms", STATISTICS_MILLIS)
-        .set("group.id", group)
         .set("partition.assignment.strategy", "cooperative-sticky")
         // A new partition has no owner until the leader of the group hears of it.
         .set("topic.metadata.refresh.interval.ms", "3000")
@@ -170,8 +205,6 @@ pub(super) fn member(config: &KafkaConfig, group: &str) -> ClientConfig {
         // Members learn of a rebalance by a heartbeat: until then a moving partition has no owner.
         .set("heartbeat.interval.ms", (session / 10).clamp(100, HEARTBEAT_MILLIS_MAX).to_string())
         .set("max.poll.interval.ms", session.max(300_000).to_string())
-        .set("enable.auto.commit", "false")
-        .set("enable.auto.offset.store", "false")
         .set("auto.offset.reset", "latest")
         // A member fetches nothing; this is a safety limit.
         .set("queued.max.messages.kbytes", "64")
@@ -301,6 +334,32 @@ pub(super) fn unavailable(action: impl Into<String>, error: KafkaError) -> LogEr
     Failure { action: action.into(), error }.into()
 }
 
+/// Whether the error of a fetch says that a batch cannot be read. The client finds a wrong checksum, broken compression,
+/// or an unknown version or codec. The broker finds a header that it cannot parse.
+pub(super) fn is_damage(error: &KafkaError) -> bool {
+    use RDKafkaErrorCode::{BadCompression, BadMessage, InvalidMessage, InvalidRecord, NotImplemented};
+    matches!(
+        error.rdkafka_error_code(),
+        Some(BadMessage | BadCompression | NotImplemented | InvalidMessage | InvalidRecord)
+    )
+}
+
+pub(super) fn offset_of(message: &BorrowedMessage<'_>) -> Offset {
+    Offset(u64::try_from(message.offset()).unwrap_or_default())
+}
+
+pub(super) fn timestamp_of(message: &BorrowedMessage<'_>) -> UnixNanos {
+    UnixNanos::from_millis(
+        u64::try_from(message.timestamp().to_millis().unwrap_or_default()).unwrap_or_default(),
+    )
+}
+
+/// The offset after the last record or marker that the consumer of one partition has passed; zero before the first.
+pub(super) fn position<C: ConsumerContext>(consumer: &impl Consumer<C>) -> Result<Offset, KafkaError> {
+    let position = consumer.position()?.elements().first().and_then(|only| only.offset().to_raw());
+    Ok(Offset(position.and_then(|raw| u64::try_from(raw).ok()).unwrap_or_default()))
+}
+
 /// The partition as librdkafka's number; impossible ones stay invalid.
 pub(super) fn partition_id(partition: Partition) -> i32 {
     i32::try_from(partition.0).unwrap_or(i32::MAX)
@@ -335,6 +394,18 @@ mod tests {
         for (rack, compression_level, expected) in [("", None, "3"), ("a", None, "6"), ("a", Some(1), "1")] {
             let config = KafkaConfig { rack: rack.into(), compression_level, ..KafkaConfig::default() };
             assert_eq!(producer(&config, true, Compression::Zstd).get("compression.level"), Some(expected));
+        }
+    }
+
+    #[test]
+    fn every_consumer_checks_checksums_and_names_its_group_protocol() {
+        let config = KafkaConfig::default();
+        let single = single_fetch(&config, Isolation::Committed);
+        for client in [reader(&config, true, None), single, member(&config, "g"), committed(&config, "g")] {
+            assert_eq!(
+                (client.get("check.crcs"), client.get("group.protocol")),
+                (Some("true"), Some("classic"))
+            );
         }
     }
 

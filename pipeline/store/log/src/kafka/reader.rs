@@ -8,12 +8,16 @@
 //!
 //! With a rack it reads from a follower, whose end may be anywhere below the leader's and so proves nothing. If the
 //! follower does not deliver what the leader has, the reader goes to the leader for a while.
+//!
+//! It trusts the client only while offsets follow each other. After a damaged batch, a jump or a silence, it has its
+//! position examined (`damage`), and returns a placeholder for each record that is lost.
 
 use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use rdkafka::consumer::{Consumer, StreamConsumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -23,7 +27,8 @@ use tracing::{debug, warn};
 use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 
 use super::Shared;
-use super::client::{self, Failure, LogContext, at, drop_aside, unavailable};
+use super::client::{self, Failure, LogContext, at, drop_aside, is_damage, unavailable};
+use super::damage::{self, BATCH_OFFSETS_MAX, Finding, Loss};
 use crate::{LogError, Reader, Record};
 
 /// A reader without records for this time checks whether there are any, and again after a quarter of it. The time
@@ -42,6 +47,8 @@ const RARE_POSITION_CHECK: Duration = Duration::from_secs(2);
 
 /// A reader that has left its follower returns after this time.
 const LEADER_TIME: Duration = Duration::from_mins(5);
+/// Maximum number of placeholders that one call returns.
+const PLACEHOLDERS_MAX: usize = 1024;
 
 pub(super) struct KafkaReader {
     shared: Arc<Shared>,
@@ -56,6 +63,8 @@ pub(super) struct KafkaReader {
     pub(super) after_hole: bool,
     /// `last` has yet to come again.
     comparing: bool,
+    /// Without `last`: the assignment began one offset before `next`, and no record has come yet.
+    awaits_previous: bool,
     /// The log has lost a record that this reader returned.
     truncated: bool,
     /// The client has reached the end of the partition since its assignment.
@@ -67,7 +76,11 @@ pub(super) struct KafkaReader {
     /// An error that came after records that were returned first.
     pending: Option<KafkaError>,
     pub(super) silence: Duration,
-    position_check: Duration,
+    /// The partition has offsets without a record, such as markers of transactions.
+    has_holes: bool,
+    /// The examination of the offset after the loss, or else of `next`. It outlasts a call that is dropped.
+    examination: Option<BoxFuture<'static, Result<Finding, LogError>>>,
+    loss: Loss,
     /// When to check whether the log has records that do not arrive.
     look_at: Instant,
     /// The last check found records from this offset on.
@@ -88,6 +101,14 @@ pub(super) enum Source {
 impl Source {
     const fn silence(self) -> Duration {
         if matches!(self, Self::Rack) { FOLLOWER_SILENCE } else { SILENCE }
+    }
+
+    /// The leader in place of this source.
+    fn leader(self) -> Self {
+        match self {
+            Self::Leader => Self::Leader,
+            Self::Rack | Self::LeaderUntil(_) => Self::LeaderUntil(Instant::now() + LEADER_TIME),
+        }
     }
 }
 
@@ -118,6 +139,8 @@ enum ErrorClass {
     End,
     /// The offset is out of range, or the log was cut.
     OutOfRange,
+    /// A batch cannot be read.
+    Damage,
     /// The error is reported to the caller.
     Failed,
     /// The error is transient, and librdkafka retries.
@@ -127,6 +150,7 @@ enum ErrorClass {
 fn classify(error: &KafkaError) -> ErrorClass {
     match error.rdkafka_error_code() {
         _ if matches!(error, KafkaError::PartitionEOF(_)) => ErrorClass::End,
+        _ if is_damage(error) => ErrorClass::Damage,
         Some(RDKafkaErrorCode::AutoOffsetReset | RDKafkaErrorCode::OffsetOutOfRange) => {
             ErrorClass::OutOfRange
         }
@@ -137,7 +161,6 @@ fn classify(error: &KafkaError) -> ErrorClass {
             | RDKafkaErrorCode::UnknownTopicOrPartition
             | RDKafkaErrorCode::TopicAuthorizationFailed
             | RDKafkaErrorCode::Authentication
-            | RDKafkaErrorCode::BadMessage
             | RDKafkaErrorCode::MessageSizeTooLarge,
         ) => ErrorClass::Failed,
         _ if matches!(error, KafkaError::MessageConsumptionFatal(_)) => ErrorClass::Failed,
@@ -163,13 +186,16 @@ impl KafkaReader {
             last: None,
             after_hole: false,
             comparing: false,
+            awaits_previous: false,
             truncated: false,
             reached_end: false,
             known_end: Offset::ZERO,
             stopped: false,
             pending: None,
             silence: source.silence(),
-            position_check: RARE_POSITION_CHECK,
+            has_holes: false,
+            examination: None,
+            loss: Loss::default(),
             look_at: Instant::now() + source.silence(),
             missing: None,
             source,
@@ -188,20 +214,71 @@ impl KafkaReader {
         (self.comparing, self.reached_end) = (self.last.is_some(), false);
         let before = Offset(self.next.0.saturating_sub(1)).max(start).min(self.next);
         let from = self.last.map_or(before, |last| last.offset);
+        self.awaits_previous = self.last.is_none() && from < self.next;
+
         let assigned = at(&self.topic, self.partition, from).and_then(|list| self.consumer().assign(&list));
         assigned
             .map_err(|error| unavailable(format!("failed to read {}/{}", self.topic, self.partition), error))
     }
 
-    /// Continues with another consumer at the same position.
+    /// Continues with another consumer at the same position. If the leader was silent, it may lack the batch.
     fn replace(&mut self, start: Offset) -> Result<(), LogError> {
         warn!(topic = self.topic, partition = %self.partition, offset = %self.next, "replacing a reader that does not return existing records");
         self.silence = (self.silence * 2).min(SILENCE_MAX);
-        let source = match self.source {
-            Source::Leader => Source::Leader,
-            Source::Rack | Source::LeaderUntil(_) => Source::LeaderUntil(Instant::now() + LEADER_TIME),
-        };
-        self.read_from(source, start)
+        if self.source == Source::Rack {
+            return self.read_from(self.source.leader(), start);
+        }
+        self.examine(self.next);
+        Ok(())
+    }
+
+    /// Stops the client, whose position can no longer be trusted, and has an offset examined.
+    fn examine(&mut self, offset: Offset) {
+        let previous = self.last.map_or(Offset(offset.0.saturating_sub(1)), |last| last.offset);
+        let shared = Arc::clone(&self.shared);
+        self.examination =
+            Some(damage::examine(shared, self.topic.clone(), self.partition, previous, offset).boxed());
+        self.pending = None;
+        if let Err(error) = self.consumer().unassign() {
+            debug!(topic = self.topic, partition = %self.partition, %error, "the client fetches until it is replaced");
+        }
+    }
+
+    /// Acts on the result of an examination.
+    fn resume(&mut self, finding: Result<Finding, LogError>) -> Result<(), LogError> {
+        self.examination = None;
+        self.missing = None;
+        self.look_at = Instant::now() + self.silence;
+
+        match finding {
+            Ok(Finding::Lost { end, timestamp, reason }) => {
+                let offsets = OffsetRange::new(self.next, end);
+                self.loss = Loss::report(&self.topic, self.partition, offsets, timestamp, &reason);
+                self.last = None;
+                self.after_hole = false;
+                self.examine(end);
+                Ok(())
+            }
+            Ok(Finding::NoLoss { readable, is_hole }) => {
+                self.has_holes |= is_hole;
+                self.known_end = readable.end;
+                // Otherwise the damage may be in the follower's copy.
+                let source = if is_hole { self.source } else { self.source.leader() };
+                self.read_from(source, readable.start)
+            }
+            Err(error) => {
+                self.read_from(self.source, Offset::ZERO)?;
+                Err(error)
+            }
+        }
+    }
+
+    /// Moves over lost records.
+    fn placeholders(&mut self, count_max: usize) -> Vec<Record> {
+        let offsets = (self.next.0..self.loss.end.0).take(count_max).map(Offset);
+        let records: Vec<_> = offsets.map(|offset| Record::damaged(offset, self.loss.timestamp)).collect();
+        self.next = Offset(self.next.0 + records.len() as u64);
+        records
     }
 
     fn read_from(&mut self, source: Source, start: Offset) -> Result<(), LogError> {
@@ -265,42 +342,67 @@ impl KafkaReader {
         if self.comparing {
             return Ok(());
         }
-        let positions = self.consumer().position();
-        let positions =
-            positions.map_err(|error| unavailable("failed to ask a reader for its position", error))?;
-        // Negative before the first record or marker.
-        let position = positions.elements().first().and_then(|only| only.offset().to_raw());
-        let position = Offset(position.and_then(|raw| u64::try_from(raw).ok()).unwrap_or_default());
+        let position = client::position(self.consumer());
+        let position =
+            position.map_err(|error| unavailable("failed to ask a reader for its position", error))?;
         if position > self.next {
-            (self.next, self.position_check) = (position, POSITION_CHECK);
+            (self.next, self.has_holes) = (position, true);
         }
         Ok(())
     }
 
     /// Moves over fetched records, and returns those that are new.
-    fn advance(&mut self, mut records: Vec<Record>) -> Vec<Record> {
-        let Some(newest) = records.last().map(RecordIdentity::of) else { return records };
-        let again = records.partition_point(|record| record.offset < self.next);
-        let differs = match self.last {
-            Some(last) => {
-                (self.comparing || again > 0) && records[..again].last().map(RecordIdentity::of) != Some(last)
+    fn advance(&mut self, records: Vec<Record>) -> Vec<Record> {
+        let mut new: Vec<Record> = Vec::with_capacity(records.len());
+        let mut has_jumped = false;
+
+        for record in records {
+            if std::mem::take(&mut self.comparing) {
+                self.truncated = self.last != Some(RecordIdentity::of(&record));
+            } else if record.offset < self.next {
+                // A record where there was none proves a cut. An offset that repeats is damaged, and a jump will follow.
+                match new.last().map(|last| last.offset).or(self.last.map(|last| last.offset)) {
+                    Some(last) => self.truncated = record.offset > last,
+                    None if self.after_hole => self.truncated = true,
+                    None => self.last = Some(RecordIdentity::of(&record)),
+                }
+            } else if self.follows(&record) {
+                self.next = record.offset.next();
+                new.push(record);
+            } else {
+                has_jumped = true;
             }
-            None => self.after_hole && again > 0,
-        };
-        if differs {
-            self.truncated = true;
-            return Vec::new();
+
+            self.awaits_previous = false;
+            if self.truncated || has_jumped {
+                break;
+            }
         }
-        (self.last, self.comparing) = (Some(newest), false);
-        self.next = self.next.max(newest.offset.next());
-        records.drain(..again);
-        records
+
+        self.last = new.last().map(RecordIdentity::of).or(self.last);
+        if has_jumped {
+            self.examine(self.next);
+        }
+        new
+    }
+
+    /// Whether the record can be the next one. No checksum covers its offset.
+    fn follows(&self, record: &Record) -> bool {
+        // Compaction leaves holes, too, but only between records with keys.
+        let may_jump = self.has_holes || record.key.is_some();
+        let jump_end = Offset(self.next.max(self.known_end).0 + BATCH_OFFSETS_MAX);
+        let has_jumped = self.awaits_previous || record.offset > self.next;
+        !has_jumped || (may_jump && record.offset < jump_end)
     }
 
     async fn handle(&mut self, error: KafkaError) -> Result<(), LogError> {
         match classify(&error) {
             ErrorClass::End => self.reach_end()?,
             ErrorClass::OutOfRange => self.stopped = true,
+            ErrorClass::Damage => {
+                self.pass_markers()?;
+                self.examine(self.next);
+            }
             ErrorClass::Failed => {
                 // Brokers may come back with less, and not all have leader epochs.
                 self.stopped |= error.rdkafka_error_code() == Some(RDKafkaErrorCode::AllBrokersDown);
@@ -325,7 +427,7 @@ impl KafkaReader {
 
     /// Waits for the first record or error, then takes everything that is queued. There is no await after the first, so
     /// this is cancel-safe.
-    async fn take(&self, bytes_max: usize) -> (Vec<Record>, Option<KafkaError>) {
+    async fn take(&mut self, bytes_max: usize) -> (Vec<Record>, Option<KafkaError>) {
         let mut messages = self.consumer().stream();
         let mut records = Vec::new();
         let mut bytes = 0;
@@ -359,13 +461,19 @@ impl Reader for KafkaReader {
         }
 
         while self.next == from {
-            let deadline = self.look_at.min(Instant::now() + began.elapsed().max(self.position_check));
+            let position_check = if self.has_holes { POSITION_CHECK } else { RARE_POSITION_CHECK };
+            let deadline = self.look_at.min(Instant::now() + began.elapsed().max(position_check));
             if self.truncated {
                 return Err(LogError::Truncated {
                     topic: self.topic.clone(),
                     partition: self.partition,
                     offset: from,
                 });
+            } else if self.next < self.loss.end {
+                records = self.placeholders(bytes_max.clamp(1, PLACEHOLDERS_MAX));
+            } else if let Some(examination) = &mut self.examination {
+                let finding = examination.await;
+                self.resume(finding)?;
             } else if let Some(error) = self.pending.take() {
                 self.handle(error).await?;
             } else if self.stopped {
@@ -406,13 +514,12 @@ impl Drop for KafkaReader {
 }
 
 fn record(message: &BorrowedMessage<'_>) -> Record {
-    let millis = u64::try_from(message.timestamp().to_millis().unwrap_or_default()).unwrap_or_default();
     let header = |header: rdkafka::message::Header<'_, &[u8]>| {
         (header.key.to_owned(), Bytes::copy_from_slice(header.value.unwrap_or_default()))
     };
     Record {
-        offset: Offset(u64::try_from(message.offset()).unwrap_or_default()),
-        timestamp: UnixNanos::from_millis(millis),
+        offset: client::offset_of(message),
+        timestamp: client::timestamp_of(message),
         key: message.key().map(Bytes::copy_from_slice),
         headers: message.headers().map(|headers| headers.iter().map(header).collect()).unwrap_or_default(),
         value: message.payload().map(Bytes::copy_from_slice).unwrap_or_default(),

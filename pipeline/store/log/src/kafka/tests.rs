@@ -109,7 +109,7 @@ fn members_hear_of_a_rebalance_within_a_second() {
 
 fn spec(name: &str, partitions: u32) -> TopicSpec {
     let retention = Retention::Time(Duration::from_secs(60));
-    TopicSpec { name: name.into(), partitions, replication: 1, retention }
+    TopicSpec { name: name.into(), partitions, replication: Some(1), retention }
 }
 
 #[tokio::test(flavor = "multi_thread")]

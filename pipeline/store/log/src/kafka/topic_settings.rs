@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::replicas;
 use crate::record_limit::RECORD_OVERHEAD;
 use crate::{KafkaConfig, RecordLimit, Retention, TopicSpec, Weakness};
 
@@ -30,9 +31,15 @@ pub(super) type Found = BTreeMap<String, String>;
 
 /// The settings with which to create a topic, best first. Managed services refuse some settings without saying which,
 /// so later choices leave out more and more important ones.
-pub(super) fn choices(config: &KafkaConfig, spec: &TopicSpec) -> Vec<Vec<(&'static str, String)>> {
+pub(super) fn choices(
+    config: &KafkaConfig,
+    spec: &TopicSpec,
+    replicas: u16,
+) -> Vec<Vec<(&'static str, String)>> {
     // Least important first.
-    let mut optional = Vec::new();
+    // A broker finds a batch by following the lengths from the last entry of its index, so one damaged length hides all
+    // batches up to the next entry.
+    let mut optional = vec![("index.interval.bytes", "0".to_owned())];
     let mut required = match spec.retention {
         Retention::Time(time) => {
             optional
@@ -45,7 +52,7 @@ pub(super) fn choices(config: &KafkaConfig, spec: &TopicSpec) -> Vec<Vec<(&'stat
         (UNCLEAN, "false".to_owned()),
         // A record's timestamp is when the broker appended it, whatever the producer's clock says.
         ("message.timestamp.type", "LogAppendTime".to_owned()),
-        (IN_SYNC, in_sync_for(spec.replication.into()).to_string()),
+        (IN_SYNC, in_sync_for(replicas.into()).to_string()),
     ]);
     match config.message_bytes_max.map(|bytes| bytes.0 + RECORD_OVERHEAD) {
         Some(bytes) if bytes > BROKER_BATCH_BYTES_MAX => required.push((BATCH_BYTES, bytes.to_string())),
@@ -67,10 +74,10 @@ pub(super) fn weaknesses(spec: &TopicSpec, replicas: usize, brokers: usize, foun
     const LOSS: &str = "a broker that fails can take acknowledged records with it";
     const EARLY: &str = "records can be deleted before they are stored";
     let mut all = Vec::new();
-    let expected = usize::from(spec.replication).max(if replicas == 1 { brokers.min(3) } else { 0 });
+    let expected = replicas::expected(spec, replicas, brokers);
     if (1..expected).contains(&replicas) {
         all.push(Weakness {
-            setting: "replicas",
+            setting: Weakness::REPLICAS,
             found: replicas.to_string(),
             expected: expected.to_string(),
             risk: LOSS,
@@ -131,13 +138,13 @@ mod tests {
 
     const DAY: Retention = Retention::Time(Duration::from_secs(24 * 3600));
 
-    fn spec(replication: u16) -> TopicSpec {
+    fn spec(replication: Option<u16>) -> TopicSpec {
         TopicSpec { name: "t".into(), partitions: 4, replication, retention: DAY }
     }
 
     /// A topic that we have created, after these changes.
     fn created(changes: &[(&str, &str)]) -> Found {
-        let best = choices(&KafkaConfig::default(), &spec(3)).remove(0);
+        let best = choices(&KafkaConfig::default(), &spec(None), 3).remove(0);
         let all = best.iter().map(|(name, value)| (*name, value.as_str())).chain(changes.iter().copied());
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
@@ -145,7 +152,7 @@ mod tests {
     #[test]
     fn each_weaker_setting_is_named() {
         let weak =
-            |found| weaknesses(&spec(3), 3, 3, &found).iter().map(|weak| weak.setting).collect::<Vec<_>>();
+            |found| weaknesses(&spec(None), 3, 3, &found).iter().map(|weak| weak.setting).collect::<Vec<_>>();
         for found in [created(&[]), created(&[(IN_SYNC, "3"), (RETENTION, "-1")]), Found::new()] {
             assert_eq!(weak(found), [""; 0]);
         }
@@ -162,16 +169,19 @@ mod tests {
     }
 
     #[test]
-    fn one_replica_is_a_risk_where_there_could_be_more() {
+    fn too_few_replicas_are_a_risk_where_there_could_be_more() {
         let is_weak =
             |set, replicas, brokers| !weaknesses(&spec(set), replicas, brokers, &Found::new()).is_empty();
-        assert!(is_weak(1, 1, 3) && is_weak(3, 2, 3));
-        assert!(!is_weak(1, 1, 1) && !is_weak(1, 2, 3) && !is_weak(3, 0, 3));
+        assert!(
+            is_weak(None, 1, 2) && is_weak(None, 2, 5) && is_weak(Some(1), 1, 3) && is_weak(Some(4), 3, 5)
+        );
+        assert!(!is_weak(None, 1, 1) && !is_weak(None, 2, 2) && !is_weak(None, 3, 5) && !is_weak(None, 0, 3));
+        assert!(!is_weak(Some(3), 1, 1) && !is_weak(Some(2), 2, 3));
     }
 
     #[test]
     fn a_service_that_refuses_some_settings_gets_all_others() {
-        let all = choices(&KafkaConfig::default(), &spec(3));
+        let all = choices(&KafkaConfig::default(), &spec(None), 3);
         for refused in [&[SEGMENT][..], &[BATCH_BYTES], &[IN_SYNC], &[UNCLEAN, RETENTION_BYTES]] {
             let accepted = all.iter().find(|choice| choice.iter().all(|(name, _)| !refused.contains(name)));
             assert_eq!(accepted.unwrap().len(), all[0].len() - refused.len());

@@ -15,8 +15,8 @@ use vivace_model::Partition;
 
 use super::client::{self, LogContext, drop_aside, unavailable};
 use super::topic_settings::{self, Found};
-use super::{ASK_AGAIN, Shared};
-use crate::{LogError, Tokens, TopicSpec, TopicStatus, Weakness};
+use super::{ASK_AGAIN, Shared, replicas};
+use crate::{KafkaConfig, LogError, Tokens, TopicSpec, TopicStatus, Weakness};
 
 /// Longest wait for the state of a topic.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -181,13 +181,19 @@ pub(super) async fn status(shared: &Arc<Shared>, topic: &str) -> Result<TopicSta
 
 pub(super) async fn weaknesses(shared: &Arc<Shared>, spec: &TopicSpec) -> Result<Vec<Weakness>, LogError> {
     let topic = find(shared, &spec.name).await?.ok_or_else(|| LogError::TopicMissing(spec.name.clone()))?;
-    let found = settings(shared, &spec.name).await?;
+    let weak = |found: &Found| topic_settings::weaknesses(spec, topic.replicas, topic.brokers, found);
+    let unknown = Found::new();
+    let found = match settings(shared, &spec.name).await {
+        Ok(found) => found,
+        // The replicas are known without the right to read settings.
+        Err(error) => return Some(weak(&unknown)).filter(|weaknesses| !weaknesses.is_empty()).ok_or(error),
+    };
     shared.in_sync_min.lock().insert(spec.name.clone(), topic_settings::in_sync_min(&found));
     shared
         .record_limits
         .lock()
         .extend(topic_settings::record_limit(&found).map(|limit| (spec.name.clone(), limit)));
-    Ok(topic_settings::weaknesses(spec, topic.replicas, topic.brokers, &found))
+    Ok(weak(&found))
 }
 
 /// Tells the quorums which brokers have the topic, if it exists.
@@ -261,21 +267,51 @@ pub(super) async fn settings(shared: &Arc<Shared>, topic: &str) -> Result<Found,
     Ok(found)
 }
 
-/// Creates a topic with as many of its settings as the brokers accept.
+/// Creates a topic with as many replicas as the cluster allows, unless their number is set.
 async fn create(shared: &Arc<Shared>, spec: &TopicSpec) -> Result<(), LogError> {
-    use RDKafkaErrorCode::{
-        InvalidConfig, InvalidReplicationFactor, InvalidRequest, PolicyViolation, TopicAlreadyExists,
-    };
+    use RDKafkaErrorCode::{InvalidConfig, InvalidReplicationFactor, PolicyViolation};
     let action = || format!("failed to create topic {}", spec.name);
-    let (config, admin) = (&shared.config, admin(shared, action()).await?);
+    let admin = admin(shared, action()).await?;
+
+    let mut count = spec.replication.unwrap_or(replicas::REPLICAS);
+    let result = loop {
+        match create_with(&shared.config, &admin, spec, count).await {
+            Ok(()) => break Ok(()),
+            Err(KafkaError::AdminOp(InvalidReplicationFactor)) if spec.replication.is_none() && count > 1 => {
+                if let Err(error) = replicas::allow_fewer(shared, &admin, &spec.name, count).await {
+                    break Err(error);
+                }
+                count -= 1;
+            }
+            Err(KafkaError::AdminOp(code @ (InvalidConfig | InvalidReplicationFactor | PolicyViolation))) => {
+                let advice = format!(
+                    "topic {} is refused with {code}: check VIVACE_TOPICS_REPLICATION and the retention",
+                    spec.name
+                );
+                break Err(LogError::Unavailable { action: action(), source: advice.into() });
+            }
+            Err(error) => break Err(unavailable(action(), error)),
+        }
+    };
+    drop_aside(admin);
+    result
+}
+
+/// Creates a topic with as many of its settings as the brokers accept.
+async fn create_with(
+    config: &KafkaConfig,
+    admin: &AdminClient<LogContext>,
+    spec: &TopicSpec,
+    replicas: u16,
+) -> Result<(), KafkaError> {
+    use RDKafkaErrorCode::{InvalidConfig, InvalidRequest, PolicyViolation, TopicAlreadyExists};
     let options = AdminOptions::new()
         .request_timeout(Some(config.request_timeout))
         .operation_timeout(Some(config.request_timeout));
     let partitions = i32::try_from(spec.partitions).unwrap_or(i32::MAX);
     let mut result = Ok(());
-    for settings in topic_settings::choices(config, spec) {
-        let mut topic =
-            NewTopic::new(&spec.name, partitions, TopicReplication::Fixed(spec.replication.into()));
+    for settings in topic_settings::choices(config, spec, replicas) {
+        let mut topic = NewTopic::new(&spec.name, partitions, TopicReplication::Fixed(replicas.into()));
         topic.config.extend(settings.iter().map(|(name, value)| (*name, value.as_str())));
         let was_refused = result.is_err();
         result = admin.create_topics([&topic], &options).await.and_then(|answers| {
@@ -292,22 +328,13 @@ async fn create(shared: &Arc<Shared>, spec: &TopicSpec) -> Result<(), LogError> 
             Ok(()) if was_refused => warn!(
                 topic = spec.name,
                 partitions,
+                replicas,
                 ?settings,
                 "topic created with only those settings that the brokers accept"
             ),
-            Ok(()) => info!(topic = spec.name, partitions, "topic created"),
+            Ok(()) => info!(topic = spec.name, partitions, replicas, "topic created"),
         }
         break;
     }
-    drop_aside(admin);
-    result.map_err(|error| match error {
-        KafkaError::AdminOp(code @ (InvalidConfig | InvalidReplicationFactor | PolicyViolation)) => {
-            let advice = format!(
-                "topic {} is refused with {code}: check VIVACE_TOPICS_REPLICATION and the retention",
-                spec.name
-            );
-            LogError::Unavailable { action: action(), source: advice.into() }
-        }
-        error => unavailable(action(), error),
-    })
+    result
 }

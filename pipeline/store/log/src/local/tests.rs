@@ -23,7 +23,7 @@ fn config() -> LocalConfig {
 }
 
 fn spec(partitions: u32) -> TopicSpec {
-    TopicSpec { name: TOPIC.into(), partitions, replication: 1, retention: Retention::Time(RETENTION) }
+    TopicSpec { name: TOPIC.into(), partitions, replication: Some(1), retention: Retention::Time(RETENTION) }
 }
 
 fn open(dir: &Path) -> Arc<LocalLog> {

@@ -112,7 +112,7 @@ impl Fixture {
     async fn start() -> Self {
         let log = MemoryLog::new(1);
         let retention = Retention::Time(Duration::from_secs(1));
-        let spec = TopicSpec { name: TOPIC.into(), partitions: 2, replication: 1, retention };
+        let spec = TopicSpec { name: TOPIC.into(), partitions: 2, replication: Some(1), retention };
         log.ensure_topic(&spec).await.unwrap();
         let (stage, shutdown) = (Arc::<Stage>::default(), CancellationToken::new());
         let (partitions, panics) = (Gauge::default(), Counter::default());

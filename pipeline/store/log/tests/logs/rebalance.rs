@@ -134,7 +134,7 @@ impl Group {
 /// Runs the steps, lets both groups finish, and checks what they have processed.
 async fn check(log: &dyn Log, faults: Option<MemoryHandle>, steps: Vec<Step>) {
     let retention = Retention::Time(Duration::from_secs(24 * 3600));
-    let spec = TopicSpec { name: TOPIC.into(), partitions: PARTITIONS, replication: 1, retention };
+    let spec = TopicSpec { name: TOPIC.into(), partitions: PARTITIONS, replication: Some(1), retention };
     log.ensure_topic(&spec).await.unwrap();
     let mut groups = ["one", "two"].map(|name| Group {
         name: name.into(),
