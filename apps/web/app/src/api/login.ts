@@ -1,9 +1,11 @@
 // The login of this browser, which all its tabs share. The server seals it with a key that only a cookie has.
 // Owns: signing in and out, renewing, and the link to return to, which never leaves the tab.
+// Guarantee: another login begins with a new document and a cleared storage, in all tabs.
 
-import { createSignal } from "solid-js";
+import { createSignal, untrack } from "solid-js";
 import { BASE } from "../address";
-import { readStorage, writeStorage } from "../storage";
+import { dropParkedFiles } from "../file/parked";
+import { closeStorage, readStorage, writeStorage } from "../storage";
 import { fetchWithDeadline } from "./connection";
 import { ApiError, errorOf, FROM_PAGE } from "./errors";
 
@@ -22,6 +24,8 @@ interface Departure {
 
 /** Several servers may share an origin, each below its prefix. */
 const KEY = `login:${BASE.pathname}`;
+/** The time of the last sign-out. It also reaches the tabs whose credentials only a proxy checks. */
+const SIGN_OUT_KEY = `signOut:${BASE.pathname}`;
 
 function stored<T>(...place: Parameters<typeof readStorage>): T | undefined {
   const text = readStorage(...place);
@@ -35,6 +39,10 @@ const [plain, setPlain] = createSignal(readStorage("authorization", "sessionStor
 export const sealedLogin = (): string | undefined => login()?.login;
 export const isSignedIn = (): boolean => (sealedLogin() ?? plain()) !== undefined;
 export const account = (): string | undefined => login()?.account;
+
+const lastSignOut = readStorage(SIGN_OUT_KEY);
+/** Whether this document may have the data of a login. */
+let hasHadLogin = untrack(isSignedIn);
 
 function proxyHeaders(): Record<string, string> {
   const authorization = plain();
@@ -57,13 +65,28 @@ function keepForProxy(authorization: string | undefined): void {
   setPlain(authorization);
 }
 
-/** Follows the other tabs. Unless they have only renewed the login, what this one shows is no longer its user's. */
+/** Opens a link without anything of the previous login. A new document has no cache, request or state of the old. */
+function restart(link: string): void {
+  closeStorage();
+  location.replace(link);
+}
+
+/** Unless another tab has only renewed the login, what this one shows is no longer its user's. Nor is its URL. */
+function follow(): void {
+  const next = stored<Login>(KEY);
+  const link = isSignedIn() ? BASE.href : location.href;
+
+  if (readStorage(SIGN_OUT_KEY) !== lastSignOut) {
+    keepForProxy(undefined);
+    restart(link);
+  } else if (next?.account && next.account === account()) setLogin(next);
+  else if (next?.login !== sealedLogin()) restart(link);
+}
+
+/** Follows the other tabs, also after the back button has woken this one. */
 export function followLogin(): void {
-  addEventListener("storage", () => {
-    const next = stored<Login>(KEY);
-    if (next?.account && next.account === account()) setLogin(next);
-    else if (next?.login !== login()?.login) location.reload();
-  });
+  addEventListener("storage", follow);
+  addEventListener("pageshow", ({ persisted }) => persisted && follow());
 }
 
 async function take<T>(step: string, fields: object = {}): Promise<T> {
@@ -81,15 +104,29 @@ export async function offeredSchemes(): Promise<string[] | undefined> {
   return response?.headers.get("X-Vivace-Schemes")?.split(", ");
 }
 
-export async function signIn(authorization: string): Promise<void> {
-  try {
-    keep(await take<Login>("secret", { authorization }));
-  } catch (error) {
+/** Signs in with a secret, and loads `link`. Returns false if the login would not outlast that, and the page stays. */
+export async function signIn(authorization: string, link: string): Promise<boolean> {
+  const next = await take<Login>("secret", { authorization }).catch((error: unknown) => {
     const isUpToProxy = error instanceof ApiError && (error.status === 404 || (error.status === 401 && !error.code));
     if (!isUpToProxy) throw error;
-    keep(undefined);
-    keepForProxy(authorization);
+    return undefined;
+  });
+  if (hasHadLogin) await dropParkedFiles();
+
+  // The signals stay as they are, or the views would start with the caches of this page.
+  writeStorage(KEY, next && JSON.stringify(next));
+  if (!next) writeStorage("authorization", authorization, "sessionStorage");
+
+  const isStored = (readStorage(KEY) ?? readStorage("authorization", "sessionStorage")) !== undefined;
+  if (isStored || hasHadLogin) {
+    restart(link);
+    return true;
   }
+
+  hasHadLogin = true;
+  if (next) setLogin(next);
+  else setPlain(authorization);
+  return false;
 }
 
 export async function signOut(): Promise<void> {
@@ -97,12 +134,15 @@ export async function signOut(): Promise<void> {
   if (account()) writeStorage("asksAgain", "true");
 
   const hasCookie = login() !== undefined;
+  writeStorage(SIGN_OUT_KEY, `${Date.now()}`);
   keep(undefined);
+  closeStorage();
   try {
-    if (hasCookie) await take("end");
+    await Promise.all([hasCookie && take("end"), dropParkedFiles()]);
   } finally {
     keepForProxy(undefined);
   }
+  restart(BASE.href);
 }
 
 /** Goes to the identity provider, which sends the browser back to `/login`. */
@@ -129,17 +169,20 @@ export async function returnFromProvider(callback: Record<string, string>): Prom
   if (!attempt) throw new Error("this sign-in did not begin in this tab");
   if (callback.error) throw new Error(`the provider says ${callback.error_description ?? callback.error}`);
 
-  try {
-    keep(await take<Login>("finish", { attempt, callback }));
-  } catch (error) {
+  const next = await take<Login>("finish", { attempt, callback }).catch((error: unknown) => {
     if (error instanceof ApiError && error.status === 403) writeStorage("asksAgain", "true");
     throw error;
-  }
+  });
 
   const link = linkToReturnTo();
+  const isSamePerson = Boolean(next.account) && next.account === account();
+  if (hasHadLogin && !isSamePerson) await dropParkedFiles();
+
+  writeStorage(KEY, JSON.stringify(next));
   writeStorage("asksAgain", undefined);
   writeStorage("departure", undefined, "sessionStorage");
-  location.replace(link);
+  if (isSamePerson) location.replace(link);
+  else restart(link);
 }
 
 let renewing: Promise<void> | undefined;
@@ -147,7 +190,8 @@ let renewing: Promise<void> | undefined;
 /** Gets a new ID token after a request with `refused` has failed. Returns whether another try is worth it. */
 export async function renew(refused: string | undefined): Promise<boolean> {
   const exchange = async (): Promise<void> => {
-    const current = setLogin(stored<Login>(KEY) ?? login());
+    const current = stored<Login>(KEY) ?? login();
+    if (current?.login !== sealedLogin()) follow();
     if (!current?.renewal || current.login !== refused) return;
 
     const next = await take<Login>("renew", { renewal: current.renewal }).catch((error: ApiError) => {

@@ -2,7 +2,6 @@
 
 import { last, type Range, range } from "../address";
 import { during, type Json, type Params, type Route, request } from "../api/http";
-import { isSignedIn } from "../api/login";
 import { facets } from "../api/summaries";
 import type { Facets } from "../api/types";
 import { rangeEnding } from "../periods";
@@ -18,7 +17,7 @@ const SCOPES: Scope[] = ["span", "resource", "event", "link", "instrumentation"]
 const kept = new Map<string, Promise<unknown>>();
 
 export function keep<T>(question: unknown[], ask: () => Promise<T>): Promise<T> {
-  const key = JSON.stringify([scopeKey(), isSignedIn(), last() ?? range(), question]);
+  const key = JSON.stringify([scopeKey(), last() ?? range(), question]);
   if (!kept.has(key)) {
     const answer = ask();
     const forget = (): boolean => kept.delete(key);

@@ -1,4 +1,4 @@
-// Keeps the open trace files in IndexedDB while the tab is at the identity provider, and no longer.
+// Keeps the open trace files in IndexedDB while the tab signs in, and no longer.
 
 import { MINUTE } from "../address";
 import { readStorage, writeStorage } from "../storage";

@@ -16,7 +16,7 @@ import {
   signOut,
 } from "../api/login";
 import { FILE_MIB_MAX, files } from "../file/Drop";
-import { dropParkedFiles, parkFiles } from "../file/parked";
+import { parkFiles } from "../file/parked";
 import { readStorage, writeStorage } from "../storage";
 import { useTitle } from "../ui/parts";
 import { Waiting } from "../ui/states";
@@ -80,10 +80,15 @@ function Form({ callback }: { callback?: Record<string, string> }): JSX.Element 
     setReturning(false);
     setWrong(error.message.replace(/\.$/, ""));
   };
+  // The Account page shows the tenant of the present login, which the next one has not asked for.
+  let isTenantInherited = untrack(() => path() === "login" && isSignedIn());
+  const nextTenant = (): string => (isTenantInherited ? "" : tenant().trim());
+
+  const park = (): Promise<void> => parkFiles(files().filter((file) => file.size <= FILE_MIB_MAX * 2 ** 20));
   const useProvider = (): void => {
     const link = new URL(path() === "login" ? linkToReturnTo() : location.href);
-    if (tenant().trim()) link.searchParams.set("tenant", tenant().trim());
-    parkFiles(files().filter((file) => file.size <= FILE_MIB_MAX * 2 ** 20))
+    if (nextTenant()) link.searchParams.set("tenant", nextTenant());
+    park()
       .then(() => leaveForProvider(link.href))
       .catch(fail);
   };
@@ -110,8 +115,16 @@ function Form({ callback }: { callback?: Record<string, string> }): JSX.Element 
     else amend({ tenant });
     setChallenge(undefined);
   };
+  const useSecret = async (secret: string): Promise<void> => {
+    const link = new URL(path() === "login" ? BASE : location.href);
+    if (nextTenant()) link.searchParams.set("tenant", nextTenant());
+    else link.searchParams.delete("tenant");
+
+    await park();
+    if (!(await signIn(secret, link.href))) leave(nextTenant());
+  };
   const end = (): void => {
-    Promise.all([signOut(), dropParkedFiles()]).then(() => location.assign(BASE), fail);
+    signOut().catch(fail);
   };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
@@ -122,7 +135,7 @@ function Form({ callback }: { callback?: Record<string, string> }): JSX.Element 
     if (!token && !field("name") && !field("tenant") && !isAccountValid()) return void setWrong("nothing was entered");
     const password = field("name") ? basic(field("name"), field("password")) : undefined;
     const secret = token ? `Bearer ${token}` : password;
-    if (secret) signIn(secret).then(() => leave(field("tenant")), fail);
+    if (secret) useSecret(secret).catch(fail);
     else leave(field("tenant"));
   };
   return (
@@ -164,7 +177,11 @@ function Form({ callback }: { callback?: Record<string, string> }): JSX.Element 
             class="field"
             name="tenant"
             value={tenant()}
-            onInput={(event) => setTenant(event.target.value)}
+            autocomplete="off"
+            onInput={(event) => {
+              isTenantInherited = false;
+              setTenant(event.target.value);
+            }}
             required={onlyTenant()}
           />
         </label>
