@@ -10,7 +10,7 @@ KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 # Name: arguments of `vivace access new`.
 CALLERS = {
     "prober": ["--tenants", "vivace-probe", "--verbs", "write,read"],
-    "monitor": ["--verbs", "admin"],
+    "monitor": ["--tenants", "all", "--verbs", "admin"],
     "shop": ["--tenants", "shop", "--verbs", "write,read"],
     "bank": ["--tenants", "bank", "--verbs", "write,read"],
 }

@@ -37,6 +37,12 @@ pub(crate) fn check(
                         VIVACE_ACCESS_MODES=tokens,basic"
                 .into());
         }
+        if !config.jwt_keys.is_empty() {
+            return Err(
+                "VIVACE_ACCESS_JWT_KEYS protects nothing without VIVACE_ACCESS_MODES: set VIVACE_ACCESS_MODES=jwt"
+                    .into(),
+            );
+        }
         return Ok(());
     }
     if config.modes.contains(&Mode::Mtls) && !tls.shows_certificates() {
@@ -78,6 +84,9 @@ mod tests {
         let unused = Config { credentials_file: "credentials.yaml".into(), ..Config::default() };
         assert!(problem(&unused, false, false).contains("VIVACE_ACCESS_MODES"));
         assert_eq!(problem(&Config { modes: MODES.into(), ..unused }, false, false), "");
+
+        let keys = Config { jwt_keys: "keys.json".into(), ..Config::default() };
+        assert!(problem(&keys, false, false).contains("VIVACE_ACCESS_MODES=jwt"));
     }
 
     #[test]

@@ -78,6 +78,7 @@ pub(crate) fn for_service(settings: Settings) -> ServiceSettings {
             overrides_file: process.overrides_file,
             disk_limit: process.disk_limit,
         },
+        multitenancy_enabled: process.multitenancy_enabled,
         listen_ip: process.listen_ip,
         http_listen: process.http_listen,
         http_api_prefix: query_frontend.http_api_prefix,

@@ -12,6 +12,9 @@ use crate::oidc::http::is_secure;
 
 /// A shorter secret between stages could be guessed.
 const INTERNAL_TOKEN_LENGTH_MIN: usize = 32;
+/// The names of the claims with tenants and verbs, unless the settings have others.
+pub(crate) const TENANTS_CLAIM: &str = "tenants";
+pub(crate) const VERBS_CLAIM: &str = "verbs";
 /// The path at which an OpenID Connect provider describes itself.
 pub(crate) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
@@ -36,11 +39,12 @@ settings! {
         jwt_audience: String = String::new(),
         /// Signature algorithms that a JWT may use.
         jwt_algorithms: Vec<Algorithm> = vec![Algorithm::RS256, Algorithm::ES256],
-        /// JWT claim with the tenants: a list, or `all`. Empty: `tenants`, which people need only with multi-tenancy
-        /// if they match an allow rule.
+        /// JWT claim with the tenants: a list, or `all`. Empty: `tenants`, which people who match an allow rule need
+        /// with multi-tenancy, or once anybody has read with it.
         jwt_tenants_claim: String = String::new(),
         /// JWT claim with the verbs `write`, `read`, `answer`, `save` and `admin`: a list, or words in one string.
-        /// Other words are ignored. Empty: `verbs`, without which people may read if they match an allow rule.
+        /// Other words are ignored. Empty: `verbs`, which people who match an allow rule need once anybody has read
+        /// with it.
         jwt_verbs_claim: String = String::new(),
         /// JWT claim with a mask or `all`, which each reader's token must then have.
         jwt_mask_claim: String = String::new(),
@@ -52,8 +56,8 @@ settings! {
         oidc_client_secret: Secret = Secret::default(),
         /// Which people may sign in, or read with a JWT: a list of mail addresses, `@DOMAIN` and `CLAIM=VALUE`.
         oidc_allow: Vec<String> = Vec::new(),
-        /// Let people who match an allow rule read without the named claims of verbs and tenants. Set it if only
-        /// machines have these claims.
+        /// Let people who match an allow rule read without the claims of verbs and tenants, also after they have lost
+        /// their last role. Set it if only machines or administrators have these claims.
         oidc_claims_optional: bool = false,
         /// Scopes to request besides `openid`. Vivace adds useful scopes such as `groups` if the provider accepts them.
         oidc_scopes: Vec<String> = vec!["email".to_owned(), "profile".to_owned()],
@@ -146,11 +150,11 @@ impl Config {
     }
 
     pub(crate) fn tenants_claim(&self) -> &str {
-        if self.jwt_tenants_claim.is_empty() { "tenants" } else { &self.jwt_tenants_claim }
+        if self.jwt_tenants_claim.is_empty() { TENANTS_CLAIM } else { &self.jwt_tenants_claim }
     }
 
     pub(crate) fn verbs_claim(&self) -> &str {
-        if self.jwt_verbs_claim.is_empty() { "verbs" } else { &self.jwt_verbs_claim }
+        if self.jwt_verbs_claim.is_empty() { VERBS_CLAIM } else { &self.jwt_verbs_claim }
     }
 
     /// The provider's URL, also if the setting is the URL of its discovery document.

@@ -150,8 +150,8 @@ pub(crate) fn new_secret() -> String {
     URL_SAFE_NO_PAD.encode(random_bytes())
 }
 
-/// Makes a random secret, and the entry of the credentials file with its hash. Without tenants, or with `all` in
-/// their place, the entry is for every tenant.
+/// Makes a random secret, and the entry of the credentials file with its hash. With `all` in place of the tenants,
+/// the entry is for every tenant. Without any, it is for the one that a server without multi-tenancy has.
 ///
 /// # Errors
 /// If the entry would not be valid.
@@ -171,7 +171,11 @@ pub fn new_entry(
     }
     let secret = new_secret();
     // Arrays and strings of JSON are valid YAML.
-    let tenants = if tenants.is_empty() || says_all { ALL.to_owned() } else { json!(tenants).to_string() };
+    let tenants = match tenants {
+        [] => json!([TenantId::DEFAULT]).to_string(),
+        _ if says_all => ALL.to_owned(),
+        named => json!(named).to_string(),
+    };
     let hash = json!([SecretHash::of(&secret).to_string()]);
     let mut entry = format!("{name}:\n  secrets: {hash}\n  tenants: {tenants}\n  verbs: {}\n", json!(verbs));
     if let Some(mask) = mask {
@@ -203,7 +207,8 @@ mod tests {
         assert_eq!(credentials.of_name("other", &secret), None);
         assert_eq!(credentials.of_token("other"), None);
         let (other, entry) = new_entry("admin", &[], &Verb::ALL, None).unwrap();
-        assert_eq!(Credentials::read(&entry).of_token(&other).unwrap().tenants, Tenants::All);
+        let only_tenant = Tenants::Named([TenantId::default()].into());
+        assert_eq!(Credentials::read(&entry).of_token(&other).unwrap().tenants, only_tenant);
         assert_ne!(secret, other);
     }
 
@@ -242,6 +247,8 @@ mod tests {
             ("a: { secrets: [hunter2], tenants: all, verbs: [read] }".to_owned(), "64 hex digits"),
             ("a: { secrets: hunter2, tenants: all, verbs: [read] }".to_owned(), "sequence"),
             ("a: { tenants: all, verbs: [read] }".into(), "a: it needs secrets or certificates"),
+            (format!("a: {{ secrets: ['{hash}'], verbs: [read] }}"), "tenants"),
+            (format!("a: {{ secrets: ['{hash}'], tenants: null, verbs: [read] }}"), "a: "),
             (format!("a: {{ secrets: ['{hash}'], tenants: shop, verbs: [read] }}"), "must be a list or all"),
             (format!("a: {{ secrets: ['{hash}'], tenants: [a/b], verbs: [read] }}"), "tenant \"a/b\""),
             (format!("a: {{ secrets: ['{hash}'], tenants: all, verbs: [delete] }}"), "delete"),

@@ -11,7 +11,7 @@ use vivace_runtime::WatchedError;
 use crate::credentials::{Credentials, new_entry, new_secret};
 use crate::edit_error::EditError;
 use crate::encoding;
-use crate::entries::{self, Entry};
+use crate::entries::{self, Entry, WrittenTenants};
 use crate::permissions::Verb;
 use crate::secret_hash::SecretHash;
 use crate::sections::{is_comment, sections};
@@ -63,7 +63,7 @@ impl CredentialsFile {
     /// Adds a login as [`new_entry`] makes it, and returns its secret.
     ///
     /// # Errors
-    /// If the name is taken, or the entry would not be valid.
+    /// If the name is taken, the entry would not be valid, or it has no tenants while other logins have their own.
     pub fn add(
         &mut self,
         name: &str,
@@ -73,6 +73,10 @@ impl CredentialsFile {
     ) -> Result<String, EditError> {
         if self.has(name) {
             return Err(EditError::Exists(name.to_owned()));
+        }
+
+        if tenants.is_empty() && self.names_tenants() {
+            return Err(EditError::TenantsMissing);
         }
 
         let (secret, entry) = new_entry(name, tenants, verbs, mask)?;
@@ -117,6 +121,14 @@ impl CredentialsFile {
     pub fn revoke(&mut self, name: &str) -> Result<(), EditError> {
         self.require(name)?;
         self.accept(without_entries(&self.text, name, usize::MAX), name, None)
+    }
+
+    /// Whether a login has a tenant that only multi-tenancy knows.
+    fn names_tenants(&self) -> bool {
+        self.logins().values().any(|entry| match &entry.tenants {
+            WrittenTenants::Names(names) => names.iter().any(|name| name != TenantId::DEFAULT),
+            WrittenTenants::Word(_) => false,
+        })
     }
 
     fn has(&self, name: &str) -> bool {

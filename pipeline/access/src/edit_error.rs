@@ -10,6 +10,8 @@ pub enum EditError {
     InvalidName,
     #[error("{ALL} means every tenant, so name no others")]
     TenantsBesideAll,
+    #[error("there are several tenants, so name those of the login: --tenants shop,bank, or --tenants {ALL}")]
+    TenantsMissing,
     /// A server would refuse the new entry, for example because its mask is no filter.
     #[error("{0}")]
     InvalidEntry(String),

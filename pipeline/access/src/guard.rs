@@ -14,6 +14,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use object_store::ObjectStore;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use vivace_model::ErrorCode;
@@ -74,20 +75,15 @@ pub(crate) struct Inner {
     pub(crate) config: Config,
     pub(crate) surroundings: Surroundings,
     credentials: CurrentCredentials,
-    jwt: Option<JwtMode>,
+    /// What the mode `jwt` checks bearer tokens with.
+    jwt: Option<Tokens>,
+    policy: Arc<Policy>,
     /// Hash of the secret that stages share.
     internal: Option<SecretHash>,
     pub(crate) oidc: Oidc,
     pub(crate) refusals: Refusals,
     /// The permission that each route of the HTTP port needs; set once the stages have started.
     needs: OnceLock<matchit::Router<Need>>,
-}
-
-/// What the mode `jwt` checks bearer tokens with.
-#[derive(Debug)]
-struct JwtMode {
-    tokens: Tokens,
-    policy: Policy,
 }
 
 /// An extension of requests whose need is up to a route, and that came before the routes were known.
@@ -109,21 +105,17 @@ impl Access {
         } else {
             CurrentCredentials::default()
         };
-        let jwt = if config.has(Mode::Jwt) {
-            let policy =
-                Policy::new(&config, surroundings.multitenancy_enabled).map_err(AccessError::Allow)?;
-            Some(JwtMode { tokens: Tokens::open(&config).await?, policy })
-        } else {
-            None
-        };
-        Ok(Self::new(config, surroundings, credentials, jwt))
+        let policy = Policy::new(&config, surroundings.multitenancy_enabled).map_err(AccessError::Allow)?;
+        let jwt = if config.has(Mode::Jwt) { Some(Tokens::open(&config).await?) } else { None };
+        Ok(Self::new(config, surroundings, credentials, jwt, policy))
     }
 
     fn new(
         config: Config,
         surroundings: Surroundings,
         credentials: CurrentCredentials,
-        jwt: Option<JwtMode>,
+        jwt: Option<Tokens>,
+        policy: Policy,
     ) -> Self {
         let secret = &config.internal_token;
         let internal = (!secret.is_empty()).then(|| SecretHash::of(secret.reveal()));
@@ -133,6 +125,7 @@ impl Access {
             surroundings,
             credentials,
             jwt,
+            policy: Arc::new(policy),
             internal,
             oidc: Oidc::default(),
             refusals,
@@ -168,7 +161,7 @@ impl Access {
     pub async fn follow(self, shutdown: CancellationToken) -> Result<(), Infallible> {
         let keys = async {
             match &self.0.jwt {
-                Some(jwt) => jwt.tokens.keys.follow().await,
+                Some(jwt) => jwt.keys.follow().await,
                 None => std::future::pending().await,
             }
         };
@@ -177,8 +170,23 @@ impl Access {
             () = shutdown.cancelled() => Ok(()),
             never = self.0.credentials.follow(self.0.config.reload) => match never {},
             () = keys => Ok(()),
-            () = self.0.oidc.follow(&self.0.config, self.0.surroundings.multitenancy_enabled) => Ok(()),
+            () = self.0.oidc.follow(&self.0.config, &self.0.policy) => Ok(()),
         }
+    }
+
+    /// Reads from the store which claims people need. Returns the endless task that keeps both up to date; none if the
+    /// settings leave no doubt.
+    pub async fn share_claims(
+        &self,
+        store: Arc<dyn ObjectStore>,
+    ) -> Option<impl Future<Output = ()> + use<>> {
+        let policy = Arc::clone(&self.0.policy);
+        if !policy.learns_claims() {
+            return None;
+        }
+
+        policy.claims_in_use.sync(&*store).await;
+        Some(async move { policy.claims_in_use.follow(&*store).await })
     }
 
     /// The guard of a port; none if everybody may do everything.
@@ -217,7 +225,13 @@ async fn answer_admitted(request: Request, route: Next) -> Response {
 impl Default for Access {
     /// Everybody may do everything.
     fn default() -> Self {
-        Self::new(Config::default(), Surroundings::default(), CurrentCredentials::default(), None)
+        Self::new(
+            Config::default(),
+            Surroundings::default(),
+            CurrentCredentials::default(),
+            None,
+            Policy::default(),
+        )
     }
 }
 
@@ -291,12 +305,12 @@ impl Inner {
             Some((Scheme::Bearer, token)) => {
                 let known = config.has(Mode::Tokens).then(|| credentials.of_token(token)).flatten();
                 match &self.jwt {
-                    Some(jwt) if known.is_none() && jwt.tokens.keys.are_missing() => {
+                    Some(jwt) if known.is_none() && jwt.keys.are_missing() => {
                         return Err(Reason::Keys.into());
                     }
                     Some(jwt) if known.is_none() => {
-                        let claims = jwt.tokens.claims(token).await?;
-                        return jwt.policy.permissions(&claims, TokenUse::Bearer(verb));
+                        let claims = jwt.claims(token).await?;
+                        return self.policy.permissions(&claims, TokenUse::Bearer(verb));
                     }
                     _ => known,
                 }
@@ -497,7 +511,7 @@ mod tests {
         let credentials_file = folder.path().join("credentials.yaml");
         let shop: TenantId = "shop".parse().unwrap();
         let (of_shop, mut file) = new_entry("shop", &[shop], &[Verb::Admin], None).unwrap();
-        let (of_all, entry) = new_entry("all", &[], &[Verb::Admin], None).unwrap();
+        let (of_all, entry) = new_entry("all", &["all".parse().unwrap()], &[Verb::Admin], None).unwrap();
         file.push_str(&entry);
         std::fs::write(&credentials_file, file).unwrap();
         let config = Config { modes: vec![Mode::Tokens], credentials_file, ..Config::default() };

@@ -24,6 +24,7 @@ use vivace_runtime::Dependency;
 
 use self::provider::Provider;
 use crate::Config;
+use crate::policy::Policy;
 
 const RETRY: Duration = Duration::from_secs(5);
 /// How often a healthy provider is checked. An outage should show before a person has to renew a login.
@@ -44,14 +45,14 @@ impl Oidc {
     }
 
     /// Discovers the provider, and then keeps its keys up to date.
-    pub(crate) async fn follow(&self, config: &Config, multitenancy_enabled: bool) {
+    pub(crate) async fn follow(&self, config: &Config, policy: &Arc<Policy>) {
         if !config.has_oidc() {
             return pending().await;
         }
 
         self.is_needed.notified().await;
         loop {
-            let discovery = Provider::discover(config, multitenancy_enabled, self.health.get());
+            let discovery = Provider::discover(config, Arc::clone(policy), self.health.get());
             let found = Box::pin(discovery).await.map(Arc::new);
             self.report(found.as_ref().err().cloned());
 

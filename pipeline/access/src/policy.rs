@@ -1,33 +1,35 @@
 //! What the claims of a valid token permit, in the web UI, in the terminal, by MCP and in the API alike.
 //! Owns: to whom the allow rules apply, and what a missing claim means. Does not own: which tokens are valid (`jwt`).
-//! Guarantee: a claim that the operator has named grants nothing when it is missing, unless they made it optional.
-//! Providers omit the claim of a person who has lost their last role.
+//! Guarantee: a claim that the operator has named, or with which a person has read, grants nothing when it is missing,
+//! unless the operator made it optional. Providers omit the claim of a person who has lost their last role.
 
+mod claims_in_use;
 mod machines;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use serde_json::Value;
-use tracing::warn;
 use vivace_model::TenantId;
 use vivace_traceql::VisibleSpans;
 
+use self::claims_in_use::ClaimsInUse;
 use self::machines::{CLIENT_CLAIMS, is_machine};
 use crate::Config;
 use crate::claims::{Claims, account_name, claim_at, describe, words};
+use crate::config::{TENANTS_CLAIM, VERBS_CLAIM};
 use crate::oidc::admission::Admission;
 use crate::permissions::{ALL, Mask, Permissions, Reason, Refusal, Tenants, Verb};
 
 /// Turns claims into permissions.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Policy {
     pub(crate) admission: Admission,
     config: Config,
-    multitenancy_enabled: bool,
-    optional_claim_warning: Once,
+    pub(crate) multitenancy_enabled: bool,
+    pub(crate) claims_in_use: ClaimsInUse,
 }
 
 /// How a token is presented.
@@ -48,7 +50,7 @@ impl Policy {
             admission,
             config: config.clone(),
             multitenancy_enabled,
-            optional_claim_warning: Once::new(),
+            claims_in_use: ClaimsInUse::new(config.provider_url()),
         })
     }
 
@@ -81,7 +83,15 @@ impl Policy {
         let verbs = self.verbs(claims, has_defaults);
         let tenants = self.tenants(claims, has_defaults).ok_or(Reason::NoTenant)?;
         let mask = self.mask(claims, &verbs)?;
-        Ok(Arc::new(Permissions { account: account_name(claims), tenants, verbs, mask }))
+        let permissions = Permissions { account: account_name(claims), tenants, verbs, mask };
+
+        if has_defaults
+            && self.learns_claims()
+            && permissions.check_for_page(self.multitenancy_enabled).is_ok()
+        {
+            self.learn_claims(claims);
+        }
+        Ok(Arc::new(permissions))
     }
 
     /// The names of the claims that decide a person's access.
@@ -95,7 +105,7 @@ impl Policy {
     /// The deciding claims that have a default. A person can gain access when one of them is missing.
     pub(crate) fn optional_claims(&self) -> BTreeSet<&str> {
         let mut claims = BTreeSet::new();
-        if self.is_optional(&self.config.jwt_verbs_claim) {
+        if self.has_default_verb() {
             claims.insert(self.config.verbs_claim());
         }
         if self.has_default_tenant() {
@@ -114,17 +124,8 @@ impl Policy {
 
     fn verbs(&self, claims: &Claims, has_defaults: bool) -> BTreeSet<Verb> {
         let claim = claim_at(claims, self.config.verbs_claim());
-        if has_defaults && self.is_optional(&self.config.jwt_verbs_claim) {
-            if claim.is_none() {
-                return [Verb::Read].into();
-            }
-            self.optional_claim_warning.call_once(|| {
-                warn!(
-                    claim = self.config.verbs_claim(),
-                    "people have a verbs claim, but those who lose it may still read: to refuse them, name it in \
-                     VIVACE_ACCESS_JWT_VERBS_CLAIM, and leave VIVACE_ACCESS_OIDC_CLAIMS_OPTIONAL off"
-                );
-});
+        if claim.is_none() && has_defaults && self.has_default_verb() {
+            return [Verb::Read].into();
         }
 
         let names = words(claim);
@@ -140,13 +141,36 @@ impl Policy {
         }
     }
 
-    fn has_default_tenant(&self) -> bool {
-        !self.multitenancy_enabled && self.is_optional(&self.config.jwt_tenants_claim)
+    fn has_default_verb(&self) -> bool {
+        self.is_optional(&self.config.jwt_verbs_claim, VERBS_CLAIM)
     }
 
-    /// Whether people may lack the claim whose setting has this value.
-    const fn is_optional(&self, setting: &str) -> bool {
-        setting.is_empty() || self.config.oidc_claims_optional
+    fn has_default_tenant(&self) -> bool {
+        !self.multitenancy_enabled && self.is_optional(&self.config.jwt_tenants_claim, TENANTS_CLAIM)
+    }
+
+    /// Whether people may lack a claim, by the value of its setting and its default name.
+    fn is_optional(&self, setting: &str, default_name: &str) -> bool {
+        self.config.oidc_claims_optional || (setting.is_empty() && !self.claims_in_use.contains(default_name))
+    }
+
+    /// Whether the tokens of people decide if a claim is needed, because no setting does.
+    pub(crate) const fn learns_claims(&self) -> bool {
+        let config = &self.config;
+        let has_unnamed_claim = config.jwt_verbs_claim.is_empty() || config.jwt_tenants_claim.is_empty();
+        config.has_oidc() && has_unnamed_claim && !config.oidc_claims_optional
+    }
+
+    /// Notes the claims of a person who may read. Whoever loses them must not get the defaults in their place.
+    fn learn_claims(&self, claims: &Claims) {
+        let config = &self.config;
+        for (name, default_name) in
+            [(config.verbs_claim(), VERBS_CLAIM), (config.tenants_claim(), TENANTS_CLAIM)]
+        {
+            if name == default_name && claims.contains_key(name) {
+                self.claims_in_use.insert(default_name);
+            }
+        }
     }
 
     fn mask(&self, claims: &Claims, verbs: &BTreeSet<Verb>) -> Result<Option<Mask>, Refusal> {

@@ -76,7 +76,7 @@ async fn a_tenant_sees_details_only_of_senders_with_its_credentials() {
         new_entry("shop", &tenants[..1], &Verb::ALL, None),
         new_entry("masked", &tenants[..1], &[Verb::Read], Some("{ name = \"a\" }")),
         new_entry("bank", &tenants[1..], &Verb::ALL, None),
-        new_entry("operator", &[], &Verb::ALL, None),
+        new_entry("operator", &["all".parse().unwrap()], &Verb::ALL, None),
     ]
     .map(|created| {
         let (secret, entry) = created.unwrap();

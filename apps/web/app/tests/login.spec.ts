@@ -1,6 +1,6 @@
 // Single sign-on against a real provider, and how long a login lasts.
 
-import { readFileSync } from "node:fs";
+import { cpSync, globSync, readFileSync } from "node:fs";
 import type { Page } from "@playwright/test";
 import { credential, expect, expectAccessible, settled } from "./fixtures";
 import type { Server } from "./server";
@@ -115,6 +115,26 @@ test("the claims of tenants, verbs and masks may be nested", async ({ page, open
 
   await signOn(page, link, "auditor");
   await expect(page.getByRole("treegrid")).toContainText("hidden bank");
+});
+
+test("a person who has lost their last role is refused, also by a server that never saw it", async ({
+  page,
+  open,
+  provider,
+}, info) => {
+  const first = await open();
+  provider.falsifyNext = () => ({ verbs: ["read"] });
+  await signOn(page, first.link, "member");
+  await expectTrace(page);
+
+  const record = `${first.server.folder}/store/access`;
+  await expect.poll(() => globSync(`${record}/*/verbs`)).toHaveLength(1);
+  cpSync(record, info.outputPath("data/store/access"), { recursive: true });
+  const second = await open({ DATA_DIR: info.outputPath("data") });
+
+  await page.context().clearCookies();
+  await signOn(page, second.link, "member");
+  await expect(page.getByRole("alert")).toContainText("lacks the claim verbs");
 });
 
 test("a saved trace has only stored spans, and says that a mask hides others", async ({ page, open }) => {

@@ -53,9 +53,8 @@ pub(crate) struct Provider {
     metadata: Metadata,
     client: Client,
     http: Http,
-    policy: Policy,
+    policy: Arc<Policy>,
     user_info: Option<UserInfo>,
-    multitenancy_enabled: bool,
     exchanges: Semaphore,
     token_health: Option<TokenHealth>,
 }
@@ -100,7 +99,7 @@ pub(crate) struct SignInError {
 impl Provider {
     pub(super) async fn discover(
         config: &Config,
-        multitenancy_enabled: bool,
+        policy: Arc<Policy>,
         health: Option<&Dependency>,
     ) -> Result<Self, String> {
         let http = Http::new().map_err(|error| causes(&error))?;
@@ -128,8 +127,7 @@ impl Provider {
             metadata,
             client,
             http,
-            policy: Policy::new(config, multitenancy_enabled)?,
-            multitenancy_enabled,
+            policy,
             exchanges: Semaphore::new(EXCHANGES_MAX),
             token_health: health.map(TokenHealth::new),
         })
@@ -269,7 +267,7 @@ impl Provider {
 
         let name = account_name(&claims);
         self.permissions_of(&claims)
-            .and_then(|permissions| permissions.check_for_page(self.multitenancy_enabled))
+            .and_then(|permissions| permissions.check_for_page(self.policy.multitenancy_enabled))
             .map_err(|refusal| self.explain(&refusal, &claims, &name))?;
         Ok(name)
     }
@@ -294,7 +292,9 @@ impl Provider {
             },
             (Reason::NoTenant, Some(tenant)) => format!("{tenant:?} is not a valid name for a tenant"),
             (Reason::ForeignTenant, _) => format!("the claim {tenants_claim} has {}", json!(tenants)),
-            (Reason::NoTenant, None) if !self.multitenancy_enabled => missing_claim_advice(tenants_claim),
+            (Reason::NoTenant, None) if !self.policy.multitenancy_enabled => {
+                missing_claim_advice(tenants_claim)
+            }
             (Reason::Verb, _) if claim_at(claims, verbs_claim).is_none() => missing_claim_advice(verbs_claim),
             (Reason::Verb, _) => format!("the claim {verbs_claim} does not have it"),
             _ => refusal.detail.unwrap_or_default().to_owned(),
@@ -314,7 +314,7 @@ impl Provider {
 fn missing_claim_advice(claim: &str) -> String {
     format!(
         "your ID token lacks the claim {claim}. Ask for access. If you have it, the provider must add the claim to ID \
-         tokens; if only machines need the claim, see VIVACE_ACCESS_OIDC_CLAIMS_OPTIONAL"
+         tokens; if people do not need the claim, see VIVACE_ACCESS_OIDC_CLAIMS_OPTIONAL"
     )
 }
 

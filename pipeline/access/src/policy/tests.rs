@@ -57,6 +57,31 @@ fn a_person_who_has_lost_their_last_role_cannot_read() {
 }
 
 #[test]
+fn a_claim_with_which_a_person_has_read_is_required_without_being_named() {
+    let optional = Config { oidc_claims_optional: true, ..sign_on() };
+
+    for (config, mut earlier, may_read) in [
+        (sign_on(), json!({}), true),
+        (sign_on(), json!({"verbs": ["read"]}), false),
+        (sign_on(), json!({"verbs": "admin"}), false),
+        (sign_on(), json!({"tenants": ["single-tenant"]}), false),
+        (sign_on(), json!({"verbs": "to be", "tenants": ["of-another-application"]}), true),
+        (sign_on(), granting(Verb::Read, json!({"sub": "grafana", "client_id": "grafana"})), true),
+        (sign_on(), granting(Verb::Read, json!({"azp": "wiki"})), true),
+        (optional, json!({"verbs": ["read"]}), true),
+    ] {
+        let policy = Policy::new(&config, false).unwrap();
+        earlier["groups"] = json!(["sre"]);
+        policy.permissions(earlier.as_object().unwrap(), READING).unwrap();
+
+        for token_use in [TokenUse::SignOn, READING] {
+            let permissions = policy.permissions(json!({"groups": ["sre"]}).as_object().unwrap(), token_use);
+            assert_eq!(permissions.is_ok_and(|found| found.permits(Verb::Read)), may_read, "{earlier}");
+        }
+    }
+}
+
+#[test]
 fn a_named_claim_is_required_also_under_its_default_name() {
     for (config, expected) in [
         (Config { jwt_verbs_claim: "verbs".into(), ..sign_on() }, Ok(vec![])),

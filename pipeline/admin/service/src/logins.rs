@@ -1,9 +1,9 @@
 //! `vivace access`: adds, resets, revokes and lists the logins of a credentials file.
 //! Owns: which file, replacing it, and the output. Does not own: editing its text (vivace-access).
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
 use clap::Subcommand;
@@ -17,6 +17,7 @@ use crate::settings::SettingsReader;
 use crate::unit::{SETTINGS_FILE, Unit};
 
 const CREDENTIALS_FILE: &str = "VIVACE_ACCESS_CREDENTIALS_FILE";
+const MULTITENANCY: &str = "VIVACE_MULTITENANCY_ENABLED";
 /// The mode of a new file. It has only hashes, and the server may run as another user.
 const NEW_FILE_MODE: u32 = 0o644;
 
@@ -59,7 +60,7 @@ pub enum AccessCommand {
 pub struct Login {
     /// Name of the caller, also the user name of basic authentication.
     name: String,
-    /// Tenants that the caller may use, or `all`. Default: all.
+    /// Tenants that the caller may use, or `all`. Required with multi-tenancy. Default: single-tenant.
     #[arg(long, value_delimiter = ',')]
     tenants: Vec<TenantId>,
     /// What the caller may do: `write` spans, `read` them, `answer` incidents, `save` views and traces, or `admin` for
@@ -91,17 +92,40 @@ impl Location {
     }
 }
 
-/// The credentials file of the service. Its other settings may be wrong: that must not prevent a revocation.
 fn credentials_file(reader: &'static dyn SettingsReader) -> Result<PathBuf> {
     let unit = Unit::open(reader)?;
+    let file = service_setting(&unit, CREDENTIALS_FILE)?;
+    ensure!(!file.is_empty(), "the service has no logins yet: `vivace service setup HOST` creates the first");
+    Ok(unit.home.join(file))
+}
+
+/// One setting of the service; empty if it is not set. The others may be wrong: that must not prevent a revocation.
+fn service_setting(unit: &Unit, variable: &str) -> Result<String> {
     let content =
         atomic_file::read(Path::new(SETTINGS_FILE))?.map(|(content, _)| content).unwrap_or_default();
     let settings_file = EnvironmentFile::new(&String::from_utf8_lossy(&content));
 
-    let written = settings_file.value(CREDENTIALS_FILE).context(SETTINGS_FILE)?;
-    let file = written.as_ref().or(unit.environment.get(CREDENTIALS_FILE)).map_or("", |file| file.trim());
-    ensure!(!file.is_empty(), "the service has no logins yet: `vivace service setup HOST` creates the first");
-    Ok(unit.home.join(file))
+    let written = settings_file.value(variable).context(SETTINGS_FILE)?;
+    Ok(written.as_ref().or(unit.environment.get(variable)).map_or("", |value| value.trim()).to_owned())
+}
+
+impl Login {
+    /// With multi-tenancy, `single-tenant` has the earlier traces of all teams, and is no default.
+    fn require_tenants(&self, multitenancy: &str) -> Result<()> {
+        let is_enabled = multitenancy.trim().eq_ignore_ascii_case("true");
+        ensure!(!is_enabled || !self.tenants.is_empty(), EditError::TenantsMissing);
+        Ok(())
+    }
+
+    /// The command may not see the server's settings, so it says what it has assumed.
+    fn announce_default_tenant(&self) {
+        if self.tenants.is_empty() {
+            print_error(&format!(
+                "It is for the tenant {}. With multi-tenancy, give --tenants.",
+                TenantId::DEFAULT
+            ));
+        }
+    }
 }
 
 /// Runs a command and returns the exit code.
@@ -110,7 +134,7 @@ fn credentials_file(reader: &'static dyn SettingsReader) -> Result<PathBuf> {
 /// What to tell the operator.
 pub fn run_access(command: AccessCommand, reader: &'static dyn SettingsReader) -> Result<ExitCode> {
     match command {
-        AccessCommand::Add { login, location } => add(&login, &location.path(reader)?)?,
+        AccessCommand::Add { login, location } => add(&login, location, reader)?,
         AccessCommand::Reset { name, location } => reset(&name, &location.path(reader)?)?,
         AccessCommand::Revoke { name, location } => revoke(&name, &location.path(reader)?)?,
         AccessCommand::List(location) => return list(&location.path(reader)?),
@@ -120,11 +144,21 @@ pub fn run_access(command: AccessCommand, reader: &'static dyn SettingsReader) -
     Ok(ExitCode::SUCCESS)
 }
 
-fn add(login: &Login, path: &Path) -> Result<()> {
+fn add(login: &Login, location: Location, reader: &'static dyn SettingsReader) -> Result<()> {
+    let is_of_service = location.file.is_none();
+    let path = &location.path(reader)?;
+    let multitenancy = match is_of_service {
+        true => service_setting(&Unit::open(reader)?, MULTITENANCY)?,
+        false => env::var(MULTITENANCY).unwrap_or_default(),
+    };
+    login.require_tenants(&multitenancy)?;
+
     let Login { name, tenants, verbs, mask } = login;
     let secret = edit(path, |file| file.add(name, tenants, verbs, mask.as_deref()))?;
 
-    print_error(&format!("Added {name} to {}. Its secret is shown only now:", path.display()));
+    print_error(&format!("Added {name} to {}.", path.display()));
+    login.announce_default_tenant();
+    print_error("Its secret is shown only now:");
     print(&format!("{secret}\n"))
 }
 
@@ -146,11 +180,13 @@ fn revoke(name: &str, path: &Path) -> Result<()> {
 }
 
 fn new(login: &Login) -> Result<()> {
+    login.require_tenants(&env::var(MULTITENANCY).unwrap_or_default())?;
     let Login { name, tenants, verbs, mask } = login;
     let (secret, entry) = new_entry(name, tenants, verbs, mask.as_deref())?;
 
     // The secret goes to stderr, so that `>>` does not write it into the file.
     print_error(&format!("The secret, which is shown only now: {secret}"));
+    login.announce_default_tenant();
     print_error("The entry for the file that VIVACE_ACCESS_CREDENTIALS_FILE names:");
     print(&entry)
 }

@@ -43,6 +43,8 @@ pub struct ServiceSettings {
     pub spans_topic: String,
     /// Which traces are deleted.
     pub deletion: DeletionRules,
+    /// `VIVACE_MULTITENANCY_ENABLED`.
+    pub multitenancy_enabled: bool,
     /// `VIVACE_LISTEN_IP`.
     pub listen_ip: Option<IpAddr>,
     /// `VIVACE_HTTP_LISTEN`.

@@ -79,7 +79,7 @@ pub(crate) async fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> 
     let steps = async {
         let Some(served) = setup.install_certificate(&mut change)? else { return Ok(None) };
         if settings.credentials_file == Path::new(CREDENTIALS) && !Path::new(CREDENTIALS).exists() {
-            create_credentials(&mut change)?;
+            create_credentials(&mut change, &settings)?;
         } else {
             print(
                 "The credentials stay as they are. For a lost password: sudo vivace access reset admin\n\n",
@@ -294,11 +294,18 @@ impl<'a> Setup<'a> {
 }
 
 /// Prints the secrets at once: a later step may fail, and only their hashes are stored.
-fn create_credentials(change: &mut Change<'_>) -> Result<()> {
+fn create_credentials(change: &mut Change<'_>, settings: &ServiceSettings) -> Result<()> {
     let (password, admin) = new_entry("admin", &[], &[Verb::Read, Verb::Admin], None)?;
     let (token, senders) = new_entry("senders", &[], &[Verb::Write], None)?;
     change.write(CREDENTIALS, (admin + &senders).as_bytes(), Readers::Service)?;
     print(&format!(
         "Save these secrets. They are shown only now.\n  Password of admin:  {password}\n  Token for senders:  {token}\n\n"
-    ))
+    ))?;
+
+    if settings.multitenancy_enabled {
+        print(
+            "Both are for the tenant single-tenant. For others, use `vivace access add` with --tenants.\n\n",
+        )?;
+    }
+    Ok(())
 }

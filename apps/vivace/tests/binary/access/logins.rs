@@ -30,19 +30,42 @@ fn edits_keep_the_comments_the_mode_and_a_link() {
 
     let (code, secret) = run(&link, "add ann --verbs read,admin");
     assert_eq!((code, secret.trim_end().len()), (0, 43));
-    for arguments in
-        ["add bob --verbs write --tenants shop", "add cy --verbs read", "reset ann", "revoke cy", "check"]
-    {
+    for arguments in [
+        "add bob --verbs write --tenants shop",
+        "add cy --verbs read --tenants all",
+        "reset ann",
+        "revoke cy",
+        "check",
+    ] {
         assert_eq!(run(&link, arguments).0, 0, "{arguments}");
     }
 
-    let expected = "NAME  VERBS       TENANTS  CREDENTIALS  MASK\n\
-                    ann   read,admin  all      secret       -\n\
-                    bob   write       [shop]   secret       -\n";
+    let expected = "NAME  VERBS       TENANTS          CREDENTIALS  MASK\n\
+                    ann   read,admin  [single-tenant]  secret       -\n\
+                    bob   write       [shop]           secret       -\n";
     assert_eq!(run(&link, "list"), (0, expected.to_owned()));
     assert!(link.is_symlink() && fs::read_to_string(&target).unwrap().starts_with("# The team\nann:"));
     assert_eq!(target.metadata().unwrap().mode() & 0o777, 0o640);
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+}
+
+#[test]
+fn a_new_login_gets_no_tenant_that_was_not_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("credentials.yaml");
+    let assert_refused = |command: &mut Command| {
+        let output = command.output().unwrap();
+        assert_eq!((output.status.code(), output.stdout.len()), (Some(1), 0));
+        assert!(String::from_utf8(output.stderr).unwrap().contains("--tenants"));
+    };
+
+    for arguments in ["add ann --verbs read", "new ann --verbs read"] {
+        assert_refused(access(&file, arguments).env("VIVACE_MULTITENANCY_ENABLED", "true"));
+    }
+    assert!(run(&file, "new ann --verbs read").1.contains(r#"tenants: ["single-tenant"]"#));
+
+    assert_eq!(run(&file, "add bank --tenants bank --verbs write").0, 0);
+    assert_refused(&mut access(&file, "add ann --verbs read"));
 }
 
 #[test]
