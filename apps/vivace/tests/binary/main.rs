@@ -18,6 +18,7 @@ mod manual;
 mod memory;
 mod openapi;
 mod plan;
+mod private_folders;
 mod real_traces;
 mod receivers;
 mod redact;

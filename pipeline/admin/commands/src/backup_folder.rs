@@ -12,6 +12,7 @@ use vivace_disk::Volume;
 use vivace_model::quantity::bytes;
 use vivace_operate::backup::BACKUP_FOLDERS;
 
+use crate::private_folders::OTHERS;
 use crate::settings::CommandSettings;
 use crate::transfer::remove_leftovers;
 
@@ -22,8 +23,6 @@ const SHARED_FREE_MAX: u64 = 4 << 30;
 const ALWAYS_ONE_IN: u64 = 4;
 /// The room for manifests, the ledger and the newest records.
 const SMALL_FILES_BYTES: u64 = 1 << 20;
-/// The permissions of users who are neither the owner nor in the group.
-const OTHERS: u32 = 0o007;
 
 /// The folder of a backup. No other backup on this machine writes to it while this exists.
 #[derive(Debug)]

@@ -16,6 +16,7 @@ mod layout;
 mod location;
 mod moving;
 mod open;
+mod private_folders;
 mod readers;
 mod redact;
 mod replay;
@@ -32,6 +33,7 @@ use clap::Subcommand;
 
 pub use self::adopt::adopt_topics;
 pub use self::audit::CODE_UNKNOWN;
+pub use self::private_folders::{make_folders_private, require_writable};
 pub use self::settings::{CommandSettings, ReplayResources, Server};
 pub use self::wording::listed;
 
@@ -80,6 +82,12 @@ pub enum Command {
 /// # Errors
 /// What to tell the operator, if the command has failed or is only partly done.
 pub async fn run(command: Command, settings: &CommandSettings) -> Result<ExitCode> {
+    // A backup has its own rules for its folder, and the other three change nothing by default.
+    if !matches!(command, Command::Backup(_) | Command::Audit(_) | Command::Blocks(_) | Command::Retention(_))
+    {
+        make_folders_private(&settings.locations);
+    }
+
     match command {
         Command::Audit(arguments) => Ok(audit::run(&arguments, settings).await),
         Command::Backup(arguments) => {

@@ -16,6 +16,7 @@ use vivace_operate::commands::{HostResult, RestoreHost, RestoreOptions, RestoreO
 use crate::disk_limit;
 use crate::host::LocalHost;
 use crate::location::Location;
+use crate::private_folders::require_writable;
 use crate::settings::CommandSettings;
 use crate::transfer::{clean_up_store, describe, describe_loss, require_owner, warn_of, with_progress};
 
@@ -54,6 +55,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &CommandSettings) -> Re
     }
 
     require_owner(settings)?;
+    require_writable(&settings.locations)?;
     settings.locations.refuse_old_settings()?;
     let store = vivace_storage::open(&settings.locations.storage_url, &settings.locations.data_dir)?;
     if arguments.if_empty && Unfinished::find(&*store).await?.is_none() && has_data(&*store).await? {
