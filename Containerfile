@@ -31,14 +31,13 @@ COPY --from=files /image/root /
 # /data is the only folder that the user may write to. On Kafka, no stage writes to any.
 COPY --from=files --chown=10001:10001 /image/own /
 WORKDIR /data
+# Docker decides where the ports are published. It may be on loopback, so they check host names, against DNS rebinding.
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt \
     VIVACE_DATA_DIR=/data \
-    VIVACE_HTTP_LISTEN=0.0.0.0:3200 \
-    VIVACE_GRPC_LISTEN=0.0.0.0:9095 \
-    VIVACE_DISTRIBUTOR_GRPC_LISTEN=0.0.0.0:4317 \
-    VIVACE_DISTRIBUTOR_HTTP_LISTEN=0.0.0.0:4318
+    VIVACE_LISTEN_IP=0.0.0.0 \
+    VIVACE_ALLOWED_HOSTS=localhost
 EXPOSE 3200 4317 4318 9095
-# Zipkin and Jaeger. They take the address of OTLP; settings above would switch them on in every distributor on Kafka.
+# Zipkin and Jaeger, which are off on Kafka unless their settings name them.
 EXPOSE 9411 14250 14268 6831/udp 6832/udp 5778
 VOLUME /data
 # A start may have to read a long log. Failures do not count during the start period, which the first success ends.

@@ -15,6 +15,7 @@ services:
     build: {context: ., dockerfile: Containerfile}
     command: [demo]
     environment:
+      VIVACE_LISTEN_IP: 0.0.0.0
       VIVACE_ALLOWED_HOSTS: vivace
       VIVACE_KAFKA_BROKERS: kafka:9092
       VIVACE_STORAGE_URL: s3://traces

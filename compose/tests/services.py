@@ -137,8 +137,8 @@ class Services(contextlib.ExitStack):
 
     def start_image(self, *arguments, options=(), environment=None):
         """Vivace in a container."""
-        image = (ROOT / "Containerfile").read_text()
-        listen = {name: self.local("vivace", value) for name, value in re.findall(r"(VIVACE_\w+_LISTEN)=(\S+)", image)}
+        ports = {"HTTP": 3200, "GRPC": 9095, "DISTRIBUTOR_GRPC": 4317, "DISTRIBUTOR_HTTP": 4318}
+        listen = {f"VIVACE_{name}_LISTEN": self.address("vivace", port) for name, port in ports.items()}
         # The container shares the network of this machine, where the usual ports of receivers may be those of others.
         listen |= {name: value for name, value in self.environment("vivace").items() if name.endswith("_LISTEN")}
         environment = listen | {"VIVACE_ADMIN_LISTEN": "127.0.0.1:0"} | (environment or {})

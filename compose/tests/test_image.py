@@ -23,8 +23,7 @@ def test_settings_of_the_image(config):
     assert config["User"] == "10001:10001"
     assert config["Entrypoint"] == ["/usr/bin/vivace"]
     assert config["Labels"]["org.opencontainers.image.version"] == VERSION
-    listen = [variable for variable in config["Env"] if "_LISTEN=" in variable]
-    assert len(listen) == 4 and all("=0.0.0.0:" in variable for variable in listen)
+    assert {"VIVACE_LISTEN_IP=0.0.0.0", "VIVACE_ALLOWED_HOSTS=localhost"} <= set(config["Env"])
     assert {"9411/tcp", "14250/tcp", "14268/tcp", "6831/udp", "6832/udp", "5778/tcp"} <= set(config["ExposedPorts"])
 
 

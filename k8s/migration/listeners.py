@@ -69,8 +69,8 @@ def report_defaults(move: Move, unbound: list[str]) -> None:
         move.is_protection_in_doubt |= not is_loopback(inherited)
         move.first.append(
             f"Set {', '.join(setting(name)[1] for name in followers)} to an address or to `off`. Otherwise Vivace "
-            f"opens these ports on {inherited}. Tempo's file has no IP address for them, and its default is localhost "
-            "since 2.7."
+            f"may open these ports on {inherited}. Tempo's file has no IP address for them, and its default is "
+            "localhost since 2.7."
         )
     if others := [setting(name)[1] for name in unbound if name not in followers]:
         move.first.append(

@@ -57,7 +57,8 @@ def test_the_compose_file_of_the_guide_starts(tmp_path: Path) -> None:
     settings = dict(re.findall(r"(VIVACE_\w+)=(\S+)", image)) | result.settings | service["environment"]
     mounts = {volume.split(":")[1]: volume.split(":")[0] for volume in service["volumes"]}
     assert mounts[settings["VIVACE_DATA_DIR"]] in compose["volumes"]
-    assert {f"0.0.0.0:{port.split(':')[-1]}" for port in service["ports"]} <= set(settings.values())
+    addresses = re.findall(r"^VIVACE_\w+_LISTEN=(.*)", vivace(settings, "config").stdout, re.MULTILINE)
+    assert {f"0.0.0.0:{port.split(':')[-1]}" for port in service["ports"]} <= set(addresses)
 
     settings["VIVACE_OVERRIDES_FILE"] = str(tmp_path / mounts[settings["VIVACE_OVERRIDES_FILE"]])
     with started(settings, tmp_path) as in_use:

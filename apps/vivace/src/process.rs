@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tracing::{info, warn};
 use vivace_access::{Access, Port};
+use vivace_commands::{make_folders_private, require_writable};
 use vivace_distributor::{Receiver, SenderRefusals};
 use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_memory::{Governor, MemoryCollector};
@@ -59,6 +60,8 @@ impl Process {
     pub(crate) async fn run(self) -> Result<()> {
         let Self { settings, list, stages, demo, queries, log_writer, own_traces } = self;
         check(&settings, stages, demo)?;
+        require_writable(&settings.locations())?;
+        make_folders_private(&settings.locations());
         let (mut settings, memory) = fit_to_limits(settings, stages)?;
         let mut supervisor = Supervisor::new(settings.process.shutdown_grace);
         let readiness = Readiness::new(supervisor.draining());
@@ -142,6 +145,12 @@ fn check(settings: &Settings, stages: Stages, demo: bool) -> Result<()> {
         bail!(
             "VIVACE_STORAGE_URL must be set to run a stage as a process of its own: all stages need the same bucket, or folder"
         );
+    }
+    if let [stage] = stages {
+        settings.require_named_ports(stage.serves_grpc, (stage.own_ports)(settings) > 0)?;
+    }
+    if settings.log().is_kafka() && stages.iter().any(|stage| stage.serves_grpc) {
+        settings.require_reachable()?;
     }
     if demo && (settings.tls.certificate_file.is_some() || settings.access.is_on()) {
         bail!(
@@ -310,10 +319,23 @@ async fn start_stages(wiring: &mut Wiring, has_store_answered: bool) -> Result<(
     wiring.supervisor.spawn("overrides", move |shutdown| sources.follow(every, shutdown));
 
     wiring.start().await?;
+    share_claims(wiring).await;
     Box::pin(start_checks::before_gates(wiring, has_store_answered)).await?;
     disk::start(wiring).await?;
     wiring.gates.started.open();
     Ok(())
+}
+
+/// Lets a process at which people sign in remember which claims they need, before it answers any of them.
+async fn share_claims(wiring: &mut Wiring) {
+    if wiring.offers.api.is_some()
+        && let Some(follow) = wiring.ports.access.share_claims(Arc::clone(&wiring.store)).await
+    {
+        wiring.supervisor.spawn("claims", |shutdown| async move {
+            shutdown.run_until_cancelled(Box::pin(follow)).await;
+            Ok::<_, Infallible>(())
+        });
+    }
 }
 
 /// Serves what the stages offer. A demo also prints what to look at.

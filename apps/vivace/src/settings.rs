@@ -1,8 +1,10 @@
 //! All settings of the process, read from the environment once.
 
+mod listen;
 pub(crate) mod sections;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -40,7 +42,8 @@ pub(crate) fn warn_of_retired(environment: &Environment) {
 settings! {
     /// Settings of the process as a whole.
     pub struct ProcessConfig: "VIVACE_" {
-        /// Folder of the embedded log, and of blocks and ledger while no storage URL is set.
+        /// Folder of the embedded log, and of blocks and ledger while no storage URL is set. Vivace closes it to other
+        /// users.
         data_dir: PathBuf = PathBuf::from("./vivace-data"),
         /// Limit of the data folder, as a size (`50GB`) or a share of its volume (`80%`). The oldest traces are deleted
         /// to keep it. Not with Kafka. Empty: no limit.
@@ -49,8 +52,8 @@ settings! {
         /// and endpoints come from the usual `AWS_*`, `GOOGLE_*` and `AZURE_*` variables. Empty: a folder in the data
         /// folder.
         storage_url: String = String::new(),
-        /// Default IP address of all ports except the admin port. Empty: `127.0.0.1`, or `0.0.0.0` on Kafka, where
-        /// stages call each other.
+        /// Default IP address of all ports except the admin port. Empty: `127.0.0.1`; a stage that runs as a process
+        /// of its own then needs an IP address in the setting of each port.
         listen_ip: Option<IpAddr> = None,
         /// HTTP address for the query API, health and metrics.
         http_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 3200)),
@@ -65,7 +68,8 @@ settings! {
         /// Connections per client address and port.
         #[unit = "connections"]
         connections_per_address_max: usize = ServerOptions::CONNECTIONS_PER_ADDRESS_MAX,
-        /// The `host:port` at which other stages reach this process. Empty: its host name and gRPC port.
+        /// The `host:port` at which other stages reach this process. Empty: the address of its gRPC port, with its
+        /// host name in place of `0.0.0.0`.
         advertise_address: String = String::new(),
         /// Allowed host names besides IP addresses and local names, against DNS rebinding: `traces.example`,
         /// `*.example` or `*`. Empty: only loopback ports without access control and TLS check names.
@@ -92,6 +96,8 @@ macro_rules! all_settings {
         #[derive(Clone, Debug)]
         pub(crate) struct Settings {
             $(pub(crate) $name: $config,)*
+            /// The settings of the ports for which the operator has named no IP address.
+            unnamed_ports: BTreeSet<String>,
         }
 
         impl Settings {
@@ -100,6 +106,7 @@ macro_rules! all_settings {
 
             fn read(environment: &mut Environment) -> Result<Self, ConfigError> {
                 Ok(Self {
+                    unnamed_ports: listen::complete_addresses(environment),
                     $($name: environment.load(<$config>::PREFIX, <$config>::SETTINGS, <$config>::validate)?,)*
                 })
             }
@@ -141,7 +148,6 @@ impl Settings {
         environment.leave_out(vivace_cli::ENDPOINT_VARIABLE);
         environment.leave_out(vivace_cli::TOKEN_VARIABLE);
         RETIRED.iter().for_each(|(variable, _)| environment.leave_out(variable));
-        listen_by_default(&mut environment);
         name_by_prefix(&mut environment);
         let mut settings = Self::read(&mut environment)?;
         if environment.value("VIVACE_INGESTER_MEMORY_BYTES_MAX").is_none() {
@@ -211,7 +217,9 @@ impl Settings {
         let listed = allowed_hosts.iter().map(|name| name.trim().to_owned());
         let names = listed.chain(advertised).chain([host_name()]).collect();
         let loopback_only = allowed_hosts.is_empty();
-        (!(loopback_only && is_protected)).then_some(AllowedHosts { names, loopback_only })
+        // The image lists `localhost`, which adds no name, only to turn the check on for its ports.
+        let has_own_names = allowed_hosts.iter().any(|name| name.trim() != "localhost");
+        (has_own_names || !is_protected).then_some(AllowedHosts { names, loopback_only })
     }
 
     /// The brokers of the external topics; empty if there are none.
@@ -288,36 +296,6 @@ fn name_by_prefix(environment: &mut Environment) {
     }
 }
 
-/// Sets the default IP of the ports: loopback for a single process, and all interfaces on Kafka, where stages connect.
-fn listen_by_default(environment: &mut Environment) {
-    let ip = match environment.value("VIVACE_LISTEN_IP") {
-        // A wrong address is refused where it is read.
-        Some(ip) => ip.trim().parse().unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
-        None if environment.value("VIVACE_KAFKA_BROKERS").is_some() => Ipv4Addr::UNSPECIFIED.into(),
-        None => Ipv4Addr::LOCALHOST.into(),
-    };
-    let (process, otlp) = (ProcessConfig::default(), vivace_distributor::Config::default());
-    for (variable, address) in [
-        ("VIVACE_HTTP_LISTEN", process.http_listen),
-        ("VIVACE_GRPC_LISTEN", process.grpc_listen),
-        ("VIVACE_DISTRIBUTOR_GRPC_LISTEN", otlp.grpc_listen),
-        ("VIVACE_DISTRIBUTOR_HTTP_LISTEN", otlp.http_listen),
-    ] {
-        environment.set_default(variable, SocketAddr::new(ip, address.port()).to_string());
-    }
-    // `3200` and `:3200` change only the port.
-    environment.rewrite(|variable, value| {
-        let (host, port) = value.trim().split_once(':').unwrap_or(("", value.trim()));
-        let ip = match host {
-            _ if !variable.ends_with("_LISTEN") => return None,
-            "" if variable != "VIVACE_ADMIN_LISTEN" => ip,
-            "" | "localhost" => Ipv4Addr::LOCALHOST.into(),
-            _ => return None,
-        };
-        Some(SocketAddr::new(ip, port.parse().ok()?).to_string())
-    });
-}
-
 impl ProcessConfig {
     fn validate(&self) -> Result<(), SettingError> {
         if self.shutdown_grace.is_zero() {
@@ -376,6 +354,21 @@ pub(crate) fn host_name() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_image_checks_host_names_unless_it_has_access_control() {
+        let variables =
+            include_str!("../../../Containerfile").split_whitespace().filter_map(|word| word.split_once('='));
+        let image = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let (mut settings, _) = Settings::load(Environment::new(image)).unwrap();
+        assert!(settings.process.http_listen.ip().is_unspecified());
+        assert!(settings.allowed_hosts().is_some_and(|hosts| !hosts.loopback_only));
+
+        settings.access.modes = vec![vivace_access::Mode::Tokens];
+        assert!(settings.allowed_hosts().is_none());
+        settings.process.allowed_hosts.push("traces.example".into());
+        assert!(settings.allowed_hosts().is_some());
+    }
 
     #[test]
     fn the_prefix_names_all_topics_and_groups_that_have_no_name_of_their_own() {

@@ -16,8 +16,8 @@ settings! {
         grpc_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 4317)),
         /// Address for OTLP over HTTP. It takes gRPC, too.
         http_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 4318)),
-        /// Address for Zipkin, or `off`. `auto`: port 9411, if free, at the IP address of OTLP over HTTP; off on
-        /// Kafka.
+        /// Address for Zipkin, or `off`. `auto`: port 9411, if free, at the IP address of OTLP over HTTP if that is
+        /// loopback or `VIVACE_LISTEN_IP`; otherwise, and on Kafka, off.
         zipkin_listen: Listen = Listen::Auto,
         /// Address for Jaeger over gRPC, or `off`. `auto`: like Zipkin, port 14250.
         jaeger_grpc_listen: Listen = Listen::Auto,

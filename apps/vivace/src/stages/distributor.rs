@@ -67,7 +67,8 @@ fn demands(settings: &Settings) -> Vec<Demand> {
 }
 
 fn auto_ports(settings: &Settings) -> AutoPorts {
-    match (settings.log().is_kafka(), settings.restricts_senders()) {
+    let stay_closed = settings.log().is_kafka() || !settings.may_share_otlp_ip();
+    match (stay_closed, settings.restricts_senders()) {
         (true, _) => AutoPorts::None,
         (false, true) => AutoPorts::Tcp,
         (false, false) => AutoPorts::All,

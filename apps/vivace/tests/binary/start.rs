@@ -149,13 +149,35 @@ fn a_stage_of_its_own_needs_kafka() {
 }
 
 #[test]
+fn a_stage_of_its_own_needs_a_named_address() {
+    let on_kafka = [("VIVACE_KAFKA_BROKERS", "127.0.0.1:1"), ("VIVACE_STORAGE_URL", "file:///missing")];
+
+    for (stage, port) in [
+        ("distributor", "VIVACE_DISTRIBUTOR_GRPC_LISTEN"),
+        ("ingester", "VIVACE_GRPC_LISTEN"),
+        ("querier", "VIVACE_GRPC_LISTEN"),
+        ("query-frontend", "VIVACE_GRPC_LISTEN"),
+        ("compactor", "VIVACE_HTTP_LISTEN"),
+        ("metrics-generator", "VIVACE_HTTP_LISTEN"),
+    ] {
+        let line = refusal(&[stage], &[&on_kafka[..], &[(port, "")]].concat());
+        assert!(line.contains("set VIVACE_LISTEN_IP") && line.contains(port), "{stage}: {line}");
+    }
+
+    let advertised = [("VIVACE_GRPC_LISTEN", ""), ("VIVACE_ADVERTISE_ADDRESS", "traces-1:9095")];
+    assert!(refusal(&[], &[on_kafka, advertised].concat()).contains("listens only on loopback"));
+}
+
+#[test]
 fn a_kafka_that_is_not_there_is_waited_for_and_named() {
     let not_listening = tokio::net::TcpSocket::new_v4().unwrap();
     not_listening.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let nobody = not_listening.local_addr().unwrap().to_string();
+    let store = tempfile::tempdir().unwrap();
+    let store_url = format!("file://{}", store.path().display());
     let settings = [
         ("VIVACE_KAFKA_BROKERS", nobody.as_str()),
-        ("VIVACE_STORAGE_URL", "file:///tmp"),
+        ("VIVACE_STORAGE_URL", store_url.as_str()),
         ("VIVACE_KAFKA_START_TIMEOUT", "2s"),
         ("VIVACE_KAFKA_REQUEST_TIMEOUT", "1s"),
     ];
@@ -217,10 +239,10 @@ fn config_shows_no_secret() {
 }
 
 #[test]
-fn ports_are_open_to_others_only_on_kafka_or_if_asked() {
+fn ports_are_open_to_others_only_if_asked() {
     for (setting, ip) in [
         (None, "127.0.0.1"),
-        (Some(("VIVACE_KAFKA_BROKERS", "kafka:9092")), "0.0.0.0"),
+        (Some(("VIVACE_KAFKA_BROKERS", "kafka:9092")), "127.0.0.1"),
         (Some(("VIVACE_LISTEN_IP", "192.0.2.1")), "192.0.2.1"),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_vivace"));

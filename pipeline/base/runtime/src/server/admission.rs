@@ -11,6 +11,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use tonic::Status;
 
+use super::activity::Pause;
 use super::guard::{ClientCertificate, Guard};
 use super::hosts::AllowedHosts;
 use super::observer::{RefusalObserver, RequestRefusal};
@@ -56,7 +57,8 @@ impl Rules {
 async fn admit(rules: Arc<Rules>, request: Request, next: Next) -> Response {
     static FOREIGN_HOSTS: RefusalLog = RefusalLog::new("requests for a foreign host name refused");
     let (mut parts, body) = request.into_parts();
-    if let Some(host) = rules.hosts.as_ref().and_then(|hosts| hosts.refused(&parts))
+    let peer = parts.extensions.get::<Pause>().and_then(|pause| pause.address);
+    if let Some(host) = rules.hosts.as_ref().and_then(|hosts| hosts.refused(&parts, peer))
         && !is_health_probe(&parts)
     {
         let reason = format!(

@@ -31,7 +31,7 @@ impl AllowedHosts {
     }
 
     /// The host of the request, if it is not allowed.
-    pub(super) fn refused(&self, request: &Parts) -> Option<String> {
+    pub(super) fn refused(&self, request: &Parts, peer: Option<IpAddr>) -> Option<String> {
         // Browsers name the origin of every POST. Other senders name any host: Envoy sends the name of its cluster.
         if request.method == Method::POST && !request.headers.contains_key(header::ORIGIN) {
             return None;
@@ -41,6 +41,7 @@ impl AllowedHosts {
             None => String::from_utf8_lossy(request.headers.get(header::HOST)?.as_bytes()),
         };
         match named.parse::<Authority>() {
+            Ok(authority) if is_container_name(authority.host(), peer) => None,
             Ok(authority) => (!self.allows(authority.host())).then(|| authority.host().to_owned()),
             Err(_) => Some(named.into_owned()),
         }
@@ -56,6 +57,11 @@ impl AllowedHosts {
     }
 }
 
+/// Containers call each other by names without a dot, such as those of Compose's services. No web page has such a name.
+fn is_container_name(host: &str, peer: Option<IpAddr>) -> bool {
+    !host.contains('.') && peer.is_some_and(|peer| !peer.to_canonical().is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use axum::http::Request;
@@ -65,7 +71,7 @@ mod tests {
 
     fn passes(name: &str, request: Builder) -> bool {
         let hosts = AllowedHosts { names: [name.to_owned()].into(), loopback_only: true };
-        hosts.refused(&request.body(()).unwrap().into_parts().0).is_none()
+        hosts.refused(&request.body(()).unwrap().into_parts().0, None).is_none()
     }
 
     #[test]
@@ -88,5 +94,19 @@ mod tests {
         }
         assert!(passes("*", get("page.test")) && passes("page.test", get("page.test:80")));
         assert!(!passes("shop.test", Request::get("http://page.test/")), "as in HTTP/2");
+    }
+
+    #[test]
+    fn another_container_may_use_a_name_without_a_dot() {
+        let hosts = AllowedHosts { names: [].into(), loopback_only: false };
+        for (peer, host, expected) in [
+            ("172.18.0.3", "tempo:3200", true),
+            ("172.18.0.1", "page.test:3200", false),
+            ("172.18.0.1", "test.:3200", false),
+            ("127.0.0.1", "tempo:3200", false),
+        ] {
+            let (request, ()) = Request::get("/").header("host", host).body(()).unwrap().into_parts();
+            assert_eq!(hosts.refused(&request, peer.parse().ok()).is_none(), expected, "{host} from {peer}");
+        }
     }
 }
