@@ -55,7 +55,7 @@ fn for_commands(settings: &Settings) -> CommandSettings {
         ingester_group: settings.ingester.group.clone(),
         block_age_max: settings.ingester.block_age_max,
         view_refresh: settings.query_frontend.view_refresh,
-        history_url: settings.query_frontend.history_url.clone(),
+        history_url: vivace_runtime::shown_setting(&settings.query_frontend.history_url),
         compactor: settings.compactor.clone(),
         server: Arc::new(settings.clone()),
     }

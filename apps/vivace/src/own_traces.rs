@@ -76,7 +76,7 @@ impl OwnTracesConfig {
             version: BUILD.version,
             ratio: self.ratio,
             headers: self.header_map().unwrap_or_default(),
-            receiver: format!("VIVACE_TRACING_ENDPOINT {endpoint}"),
+            receiver: format!("VIVACE_TRACING_ENDPOINT {}", vivace_runtime::shown_setting(&endpoint)),
             connect: ConnectReceiver::new(move || Ok(connect(&endpoint, &certificates)?)),
         }))
     }

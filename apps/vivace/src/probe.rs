@@ -39,7 +39,7 @@ const LAST_ANSWERS_WAIT: Duration = Duration::from_secs(10);
 #[command(args_override_self = true)]
 pub(crate) struct Arguments {
     /// URL of the query API. Default: port 3200 of the host of `--otlp`, or `http://localhost:3200`.
-    #[arg(long, env = ENDPOINT_VARIABLE)]
+    #[arg(long, env = ENDPOINT_VARIABLE, hide_env_values = true)]
     endpoint: Option<String>,
     /// URL of OTLP over gRPC. Default: port 4317 of the host of `--endpoint`. With other ports, both must be set.
     #[arg(long)]

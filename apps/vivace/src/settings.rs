@@ -190,7 +190,9 @@ impl Settings {
     /// Where people open the web page.
     pub(crate) fn page_url(&self) -> anyhow::Result<Url> {
         if !self.incidents.page_url.is_empty() {
-            return Ok(self.incidents.page_url.trim().parse()?);
+            // Links leave Vivace, so they have no login and no parameters of the setting.
+            let url: Url = self.incidents.page_url.trim().parse()?;
+            return Ok(format!("{}{}", url.origin().ascii_serialization(), url.path()).parse()?);
         }
 
         let listen = self.process.http_listen;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::redirect::Policy;
@@ -11,7 +11,7 @@ use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
 use vivace_log::{KafkaConfig, Token, TokenSource};
 use vivace_model::UnixNanos;
-use vivace_runtime::BoxError;
+use vivace_runtime::{BoxError, without_echoes};
 
 use super::encoding::{encode, encode_pairs};
 
@@ -69,12 +69,18 @@ impl TokenEndpoint {
     }
 
     async fn ask(&self) -> Result<Token> {
-        let (mut answer, mut body) = (self.request().await?.send().await?, Vec::new());
-        while let Some(chunk) = answer.chunk().await? {
+        let (client, request) = self.request().await?.build_split();
+        let request = request.map_err(reqwest::Error::without_url)?;
+        let headers = request.headers().clone();
+
+        let mut answer = client.execute(request).await.map_err(reqwest::Error::without_url)?;
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await.map_err(reqwest::Error::without_url)? {
             body.extend_from_slice(&chunk);
             ensure!(body.len() <= ANSWER_BYTES_MAX, "the answer has more than {ANSWER_BYTES_MAX} bytes");
         }
         token_of(answer.status(), &body)
+            .map_err(|error| anyhow!(without_echoes(&error.to_string(), self.url.as_str(), headers.values())))
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 use vivace_model::causes;
+use vivace_runtime::shown_setting;
 
 use crate::permissions::Reason;
 
@@ -41,7 +42,7 @@ pub enum KeysError {
     File(#[from] std::io::Error),
     /// The JWKS could not be fetched.
     #[error("the URL does not answer")]
-    Url(#[from] reqwest::Error),
+    Url(#[source] reqwest::Error),
     /// The document is not a JWKS.
     #[error("it is no JSON Web Key Set")]
     Json(#[from] serde_json::Error),
@@ -51,6 +52,13 @@ pub enum KeysError {
     /// There is no public key that signs tokens.
     #[error("it has no public key for signatures")]
     None,
+}
+
+/// The URL may have a secret in its path.
+impl From<reqwest::Error> for KeysError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::Url(error.without_url())
+    }
 }
 
 /// The current keys.
@@ -174,7 +182,8 @@ impl Keys {
     }
 
     fn warn(&self, error: &KeysError) {
-        let (source, error) = (&self.source, causes(error));
+        let source = shown_setting(&self.source);
+        let error = causes(error);
         warn!(
             source,
             error, "the keys of tokens cannot be read, keeping those before (VIVACE_ACCESS_JWT_KEYS)"
@@ -186,7 +195,7 @@ impl Keys {
         let keys = signing_keys(&text)?;
         let ids = |keys: &[SigningKey]| keys.iter().map(|key| key.id.clone()).collect::<Vec<_>>();
         if ids(&self.current.read()) != ids(&keys) {
-            info!(source = self.source, keys = keys.len(), "the keys of tokens were read");
+            info!(source = shown_setting(&self.source), keys = keys.len(), "the keys of tokens were read");
         }
         *self.current.write() = keys.into();
         Ok(())

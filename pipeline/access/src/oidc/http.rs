@@ -16,9 +16,16 @@ pub(super) struct Http(Client);
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HttpError {
     #[error(transparent)]
-    Request(#[from] reqwest::Error),
+    Request(reqwest::Error),
     #[error("its answer has more than {BYTES_MAX} bytes")]
     TooLarge,
+}
+
+/// The URL may have a secret in its path.
+impl From<reqwest::Error> for HttpError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::Request(error.without_url())
+    }
 }
 
 /// Whether nobody on the way to a URL can read or change a request.

@@ -5,6 +5,7 @@ use oauth2::{AuthUrl, TokenUrl};
 use reqwest::Url;
 use serde::Deserialize;
 use vivace_model::causes;
+use vivace_runtime::shown_setting;
 
 use super::http::{Http, is_secure};
 use crate::config::DISCOVERY_PATH;
@@ -28,7 +29,8 @@ impl Metadata {
         let url = format!("{issuer}{DISCOVERY_PATH}");
         let request = Request::get(&url).body(Vec::new()).map_err(|error| causes(&error))?;
 
-        let response = http.send(request).await.map_err(|error| causes(&error))?;
+        let url = shown_setting(&url);
+        let response = http.send(request).await.map_err(|error| format!("{url}: {}", causes(&error)))?;
         if !response.status().is_success() {
             return Err(format!("{url} answers {}", response.status()));
         }

@@ -11,6 +11,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use vivace_compute::SettingError;
 
+use crate::shown_setting;
+
 /// The prefix of all our variables.
 const PREFIX: &str = "VIVACE_";
 
@@ -75,7 +77,7 @@ fn expectation(default: &str, unit: &str) -> String {
 pub struct Setting {
     /// The variable that sets it.
     pub variable: String,
-    /// Its value now, in the form that the variable takes; empty if it has none.
+    /// Its value now, in the form that the variable takes, but without its secrets; empty if it has none.
     pub value: String,
     /// Its value if the variable is not set.
     pub default: String,
@@ -182,7 +184,7 @@ impl Environment {
             let pair = readable(field, value, |pairs| read::<T>(pairs).map(drop)).map_err(|problem| {
                 ConfigError::Value {
                     variable,
-                    value: value.clone(),
+                    value: shown_setting(value),
                     problem,
                     default: default.clone(),
                     unit: about.iter().find(|[name, ..]| name == field).map_or("", |[_, unit, _]| *unit),
@@ -236,7 +238,8 @@ impl Environment {
     }
 }
 
-/// The settings as a file of variables: sourced by a shell or given to a container, it sets what is set now.
+/// The settings as a file of variables: sourced by a shell or given to a container, it sets what is set now, except
+/// for secrets.
 #[must_use]
 pub fn render(settings: &[Setting]) -> String {
     let mut text = String::new();
@@ -300,7 +303,7 @@ fn read<T: DeserializeOwned>(pairs: &[Pair]) -> Result<T, String> {
     })
 }
 
-/// Each field's value as the text that a variable would set it to.
+/// Each field's value as the text that a variable would set it to, but without its secrets.
 fn fields_of<T: Serialize>(config: &T) -> Result<BTreeMap<String, String>, String> {
     match serde_json::to_value(config) {
         Ok(Value::Object(fields)) => {
@@ -314,7 +317,7 @@ fn fields_of<T: Serialize>(config: &T) -> Result<BTreeMap<String, String>, Strin
 fn text_of(value: Value) -> String {
     match value {
         Value::Null => String::new(),
-        Value::String(text) => text,
+        Value::String(text) => shown_setting(&text),
         Value::Array(values) => values.into_iter().map(text_of).collect::<Vec<_>>().join(","),
         value @ (Value::Bool(_) | Value::Number(_) | Value::Object(_)) => value.to_string(),
     }

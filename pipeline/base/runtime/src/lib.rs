@@ -17,6 +17,7 @@ mod panics;
 mod process_metrics;
 mod readiness;
 mod refusal_log;
+mod secrets;
 mod server;
 mod supervisor;
 mod telemetry;
@@ -42,6 +43,7 @@ pub use panics::{Panicked, caught, caught_here, is_grpc};
 pub use process_metrics::resident_bytes;
 pub use readiness::{CheckReport, NotReady, PartitionReport, Readiness, ReadinessCheck, ReadinessReport};
 pub use refusal_log::RefusalLog;
+pub use secrets::{HIDDEN, shown_setting, without_echoes, without_url_secrets};
 pub use server::{
     AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionRefusal, Guard,
     Pause, RefusalObserver, RequestRefusal, Reservation, Server, ServerOptions, Timeouts, WebPages,

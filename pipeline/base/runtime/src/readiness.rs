@@ -11,6 +11,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+use crate::without_url_secrets;
+
 /// The checks that must pass before the process gets work.
 #[derive(Clone, Debug, Default)]
 pub struct Readiness {
@@ -172,11 +174,13 @@ impl ReadinessCheck {
 
     /// Sets the check to failing, with the reason.
     pub fn not_ready(&self, problem: impl Into<Cow<'static, str>>) {
+        let problem = without_url_secrets(&problem.into()).into_owned();
         self.checks.lock()[self.index].problem = Some(problem.into());
     }
 
     /// Sets the state of a partition. It does not affect whether the check passes.
     pub fn partition(&self, partition: u32, state: &'static str, detail: Option<String>) {
+        let detail = detail.map(|detail| without_url_secrets(&detail).into_owned());
         let report = PartitionReport { partition, state, detail };
         self.checks.lock()[self.index].partitions.insert(partition, report);
     }

@@ -15,6 +15,8 @@ use prometheus_client::registry::Registry;
 use tracing::warn;
 use tracing_subscriber::fmt::MakeWriter;
 
+use crate::without_url_secrets;
+
 /// Lines that wait to be written, in bytes.
 const QUEUE_BYTES_MAX: usize = 4 << 20;
 /// How long the last lines may take at the end of the process.
@@ -78,7 +80,7 @@ impl LogWriter {
 
     /// Writes a line after all others, without formatting, and waits shortly until it is written.
     pub fn last_word(&self, line: &str) {
-        self.print(line);
+        self.print(&without_url_secrets(line));
         self.flush();
     }
 
@@ -154,10 +156,10 @@ impl<'a> MakeWriter<'a> for LogWriter {
     }
 }
 
-/// Each write is one line, because the formatter writes an event at once.
+/// Each write is one line, because the formatter writes an event at once. The errors of libraries quote URLs.
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.add(line.to_vec());
+        self.0.add(without_url_secrets(&String::from_utf8_lossy(line)).into_owned().into_bytes());
         Ok(line.len())
     }
 

@@ -12,6 +12,7 @@ use vivace_api::{PROTOBUF, REMOTE_HEADER};
 use vivace_input::read_duration;
 use vivace_memory::{MemoryExhausted, Permit};
 use vivace_model::{ByteSize, TenantId, causes};
+use vivace_runtime::without_echoes;
 
 use super::error::{Cause, RemoteError, clipped};
 use super::responses::KeptResponses;
@@ -186,6 +187,10 @@ impl Call {
         }
 
         guard.status_code = response.status().as_u16();
+        if !response.status().is_success() {
+            // Warnings quote it to everyone who may query.
+            body = without_echoes(&String::from_utf8_lossy(&body), self.url.as_str(), []).into_bytes();
+        }
         Ok((response.status(), body))
     }
 
