@@ -63,7 +63,7 @@ impl Checkpoints {
         slot: u32,
         retries: RetryContext,
     ) -> Self {
-        Self { store, parent: format!("metrics-generator/{topic}/{receiver}"), slot, retries }
+        Self { store, parent: format!("{}/{receiver}", folder_of(topic)), slot, retries }
     }
 
     /// The newest snapshot; none if there never was one.
@@ -239,6 +239,11 @@ impl Checkpoints {
     }
 }
 
+/// The folder of all receivers.
+pub(crate) fn folder_of(topic: &str) -> String {
+    format!("metrics-generator/{topic}")
+}
+
 /// A snapshot's content. Its JSON, which is larger than the state itself, is never in memory as a whole.
 fn compressed(state: &SlotState) -> io::Result<Vec<u8>> {
     let mut encoder = zstd::Encoder::new(Vec::new(), ZSTD_LEVEL)?;
@@ -301,7 +306,8 @@ fn damaged(path: &Path, problem: &dyn Display) -> SlotError {
     SlotError::Damaged { path: path.to_string(), problem: problem.to_string() }
 }
 
-async fn answered<T>(attempt: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+/// Gives up on an attempt that the store does not answer.
+pub(crate) async fn answered<T>(attempt: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let silent = || {
         let source = format!("no answer within {} s", ATTEMPT_TIMEOUT.as_secs()).into();
         Error::Generic { store: "checkpoints", source }

@@ -6,8 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use vivace_model::{Secret, SettingError, has_credentials, settings};
+use vivace_runtime::configured_header;
 
+use crate::receiver_name::{name_of, spelled_out};
 use crate::remote_write::{Protocol, TargetConfig};
+
+/// Without such a label, tenants that have a service of the same name would overwrite each other in Prometheus.
+const TENANT_LABEL: &str = "tenant";
 
 settings! {
     /// Settings of the metrics-generator.
@@ -42,7 +47,8 @@ settings! {
         remote_write_requests_max: usize = 4,
         /// Labels of all series, as `NAME=VALUE`: `cluster=eu-1`.
         external_labels: Vec<String> = Vec::new(),
-        /// Label for the tenant's name, for receivers that ignore `X-Scope-OrgID`, such as Prometheus.
+        /// Label for the tenant's name, since Prometheus ignores `X-Scope-OrgID`. Empty: `tenant` with multi-tenancy,
+        /// otherwise none.
         tenant_label: String = String::new(),
         /// How many processes can share the work, each slot with its own series. Stop all metrics-generators before
         /// changing it.
@@ -56,9 +62,6 @@ settings! {
 }
 
 impl Config {
-    /// The path of most receivers, which their names leave out.
-    const USUAL_PATH: &str = "/api/v1/write";
-
     /// Checks rules that types do not express.
     ///
     /// # Errors
@@ -72,15 +75,17 @@ impl Config {
             rest.is_some_and(|rest| !rest.is_empty() && !rest.starts_with('/'))
         };
         check(self.urls().all(is_url), "REMOTE_WRITE_URL", "must begin with http:// or https://")?;
-        let names: BTreeSet<_> = self.urls().map(name_of).collect();
+        let names: BTreeSet<_> = self.urls().map(spelled_out).collect();
         let count = self.urls().count();
         check(names.len() == count, "REMOTE_WRITE_URL", "names a receiver twice")?;
         check(
             !self.urls().any(has_credentials),
             "REMOTE_WRITE_URL",
-            "is shown by logs: set REMOTE_WRITE_USERNAME instead",
+            "must have no login: set REMOTE_WRITE_USERNAME instead",
         )?;
-        let headers = self.remote_write_headers.iter().all(|header| pair(header.reveal()).is_some());
+        let headers = self.remote_write_headers.iter().all(|header| {
+            pair(header.reveal()).is_some_and(|(name, value)| configured_header(name, value).is_some())
+        });
         check(headers, "REMOTE_WRITE_HEADERS", "must be NAME=VALUE, with commas between several")?;
         let labels =
             self.external_labels.iter().all(|label| pair(label).is_some_and(|(name, _)| is_label(name)));
@@ -113,6 +118,8 @@ impl Config {
     pub(crate) fn targets(&self, multi_tenancy: bool) -> Vec<TargetConfig> {
         let file = |path: &PathBuf| (!path.as_os_str().is_empty()).then(|| path.clone());
         let certificate = file(&self.remote_write_certificate_file);
+        let tenant_label =
+            if multi_tenancy && self.tenant_label.is_empty() { TENANT_LABEL } else { &self.tenant_label };
         let target = |url: &str| TargetConfig {
             name: name_of(url),
             url: url.to_owned(),
@@ -130,7 +137,7 @@ impl Config {
             timeout: self.remote_write_timeout,
             requests_max: self.remote_write_requests_max,
             multi_tenancy,
-            tenant_label: self.tenant_label.clone(),
+            tenant_label: tenant_label.to_owned(),
             external_labels: pairs(self.external_labels.iter().map(String::as_str), str::to_owned),
         };
         self.urls().map(target).collect()
@@ -140,14 +147,6 @@ impl Config {
         // An empty variable is a list with one empty text.
         self.remote_write_url.iter().map(|url| url.trim()).filter(|url| !url.is_empty())
     }
-}
-
-/// The name of a receiver, which is a folder, too: `prometheus:9090` becomes `prometheus-9090`.
-fn name_of(url: &str) -> String {
-    let address = url.split_once("://").map_or(url, |(_, address)| address);
-    let address = address.strip_suffix(Config::USUAL_PATH).unwrap_or(address);
-    let safe = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' };
-    address.chars().map(safe).collect()
 }
 
 /// Splits `NAME=VALUE`.
@@ -179,14 +178,6 @@ mod tests {
     }
 
     #[test]
-    fn receivers_are_named_by_their_address() {
-        let config = of_urls(&["http://prometheus:9090/api/v1/write", " https://mimir.example/api/v1/push"]);
-        assert_eq!(config.validate(), Ok(()));
-        let names: Vec<_> = config.targets(true).into_iter().map(|target| target.name).collect();
-        assert_eq!(names, ["prometheus-9090", "mimir.example-api-v1-push"]);
-    }
-
-    #[test]
     fn headers_and_labels_are_pairs() {
         let config = Config {
             remote_write_headers: vec!["x-key=a=b".to_owned().into()],
@@ -207,6 +198,13 @@ mod tests {
             (of_urls(&["http://user:password@a"]), "REMOTE_WRITE_URL"),
             (
                 Config { remote_write_headers: vec!["x".to_owned().into()], ..Config::default() },
+                "REMOTE_WRITE_HEADERS",
+            ),
+            (
+                Config {
+                    remote_write_headers: vec!["Authorization: Basic YQ==".to_owned().into()],
+                    ..Config::default()
+                },
                 "REMOTE_WRITE_HEADERS",
             ),
             (Config { external_labels: vec!["a-b=c".into()], ..Config::default() }, "EXTERNAL_LABELS"),

@@ -33,8 +33,9 @@ pub fn check_overrides(overrides: &GeneratorOverrides) -> Result<(), SettingErro
         );
     }
     let mut headers = overrides.remote_write_headers.iter().flatten();
-    if let Some((name, _)) = headers.find(|(name, value)| configured_header(name, value.reveal()).is_none()) {
-        return Err(format!("remote_write_headers: {name:?} cannot be sent as a header").into());
+    if headers.any(|(name, value)| configured_header(name, value.reveal()).is_none()) {
+        // After a missing space, the name has the secret.
+        return Err("remote_write_headers has a header that cannot be sent: write `NAME: VALUE`".into());
     }
     let (spans, graph) = (&overrides.processor.span_metrics, &overrides.processor.service_graphs);
     // Checkpoints are JSON, which has no other numbers.

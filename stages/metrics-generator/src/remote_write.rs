@@ -39,6 +39,7 @@ use vivace_api::generator::Failures;
 use vivace_model::{Backoff, Secret, TenantId, causes};
 use vivace_runtime::{RefusalLog, configured_header};
 
+use crate::receiver_name::spelled_out;
 use crate::tick::Tick;
 
 pub(crate) use self::batch::Batch;
@@ -144,6 +145,11 @@ impl RemoteWrite {
         }
     }
 
+    /// The name under which releases up to 0.7 stored its checkpoints. It may have a secret.
+    pub(crate) fn old_name(&self) -> String {
+        spelled_out(&self.target.url)
+    }
+
     /// What went wrong.
     pub(crate) fn failures(&self) -> Failures {
         Failures {
@@ -168,10 +174,9 @@ impl RemoteWrite {
         let permit = Mutex::new(self.permits.acquire().await.ok());
         let requests =
             self.headers(origin).map(|headers| Requests { tenant: origin.tenant, headers, permit });
-        let mut common_labels = self.target.external_labels.clone();
-        common_labels.insert(INSTANCE_LABEL.to_owned(), format!("slot-{}", origin.slot));
+        let mut identity = BTreeMap::from([(INSTANCE_LABEL.to_owned(), format!("slot-{}", origin.slot))]);
         if !self.target.tenant_label.is_empty() {
-            common_labels.insert(self.target.tenant_label.clone(), origin.tenant.to_string());
+            identity.insert(self.target.tenant_label.clone(), origin.tenant.to_string());
         }
         let mut sending = FuturesUnordered::new();
         let (mut has_more, mut has_sent) = (true, false);
@@ -180,7 +185,8 @@ impl RemoteWrite {
                 sending.next().await;
                 continue;
             }
-            let mut batch = Batch::new(tick.at, &common_labels, origin.trace_id_label);
+            let mut batch =
+                Batch::new(tick.at, &identity, &self.target.external_labels, origin.trace_id_label);
             has_more = next_batch(&mut batch);
             match &requests {
                 _ if batch.is_empty() => {}

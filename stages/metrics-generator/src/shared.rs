@@ -1,5 +1,6 @@
 //! What all slots of a metrics-generator share.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
@@ -24,6 +25,8 @@ pub struct Dependencies {
     pub log: SharedLog,
     /// Object store of the checkpoints.
     pub store: Arc<dyn ObjectStore>,
+    /// Its folder, if it is one of this machine.
+    pub store_folder: Option<PathBuf>,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Random numbers.

@@ -21,8 +21,8 @@ use crate::tenant_metrics::TenantMetrics;
 /// change is a new format, which is read a release before it is written.
 /// `docs/reference/formats/metrics-generator.md` says more.
 pub(crate) const FORMAT: u32 = 1;
-/// A span that is sent again within this many ticks counts once.
-const RECENT_TICKS: usize = 20;
+/// A span that is sent again within this many ticks counts once. They are the ten minutes in which storage knows it.
+const RECENT_TICKS: usize = 40;
 /// A tenant without series is forgotten after that long, with what was learned of its span names.
 const TENANT_IDLE_MAX: Duration = Duration::from_hours(24);
 /// Maximum number of spans in the deduplication window. With more, the window has fewer ticks.
@@ -206,15 +206,15 @@ mod tests {
         let mut state = state();
         assert_eq!(state.restart_offsets()[&P], Offset(100));
         assert!(state.recent().is_empty());
-        for _ in 0..25 {
+        for _ in 0..45 {
             advance(&mut state, 10);
         }
-        assert_eq!((state.sequence, state.offsets[&P]), (25, Offset(350)));
+        assert_eq!((state.sequence, state.offsets[&P]), (45, Offset(550)));
         assert_eq!(state.restart_offsets()[&P], Offset(150));
         let recent = state.recent();
         assert_eq!(recent.len(), RECENT_TICKS);
         assert_eq!(recent[0], (6, P, OffsetRange::new(Offset(150), Offset(160))));
-        assert_eq!(recent[19], (25, P, OffsetRange::new(Offset(340), Offset(350))));
+        assert_eq!(recent[39], (45, P, OffsetRange::new(Offset(540), Offset(550))));
     }
 
     #[test]

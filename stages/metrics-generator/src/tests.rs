@@ -4,6 +4,7 @@
 mod breaks;
 mod losses;
 mod messages;
+mod old_names;
 mod tenants;
 mod versions;
 
@@ -118,6 +119,7 @@ impl World {
         let dependencies = Dependencies {
             log: Arc::<MemoryLog>::clone(&self.log),
             store: Arc::new(self.store.clone()),
+            store_folder: None,
             clock: Arc::<PausedClock>::clone(&self.clock),
             random: Arc::new(Random::seeded(self.lives)),
             limits: Watched::fixed(self.limits.clone()),
@@ -218,6 +220,21 @@ impl World {
         let refused = self.metrics.remote_write.of("receiver").refused_samples.get();
         assert_eq!(refused, 0, "{context}: samples were refused");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_span_that_is_resent_within_ten_minutes_counts_once_despite_a_restart() {
+    let mut world = World::new(43).await;
+    let request = record(&[("service.name", "shop")], vec![span(1, "get", 10)]);
+    let process = world.start();
+    world.append(0, request.clone()).await;
+    sleep(Duration::from_secs(599)).await;
+    drop(process);
+
+    let _process = world.start();
+    world.append(0, request).await;
+    world.catch_up().await;
+    assert_eq!(world.receiver.increase(CALLS, &[]), 1.0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -69,6 +69,7 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     let dependencies = Dependencies {
         log: Arc::clone(&wiring.log),
         store: Arc::clone(&wiring.store),
+        store_folder: vivace_storage::local(&process.storage_url, &process.data_dir),
         clock: Arc::clone(&wiring.clock),
         random: Arc::new(Random::from_system()),
         limits: wiring.limits.clone(),

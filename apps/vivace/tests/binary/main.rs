@@ -27,6 +27,7 @@ mod releases;
 mod resent;
 mod retention;
 mod running;
+mod secrets;
 mod start;
 mod status;
 mod terminal;

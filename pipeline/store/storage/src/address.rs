@@ -18,7 +18,8 @@ pub fn is_local(url: &str) -> bool {
 }
 
 /// The folder, if the store is one of this machine.
-pub(crate) fn local(url: &str, data_dir: &Path) -> Option<PathBuf> {
+#[must_use]
+pub fn local(url: &str, data_dir: &Path) -> Option<PathBuf> {
     if url.is_empty() { Some(data_dir.join(LOCAL_FOLDER)) } else { folder_of(url) }
 }
 

@@ -29,7 +29,7 @@ mod transfer;
 mod variables;
 pub mod watch;
 
-pub use address::is_local;
+pub use address::{is_local, local};
 pub use cache::{CacheConfig, CacheMetrics, CachedStore, STORE_READ, UNUSED_CACHED_MAX, empty_disk_cache};
 pub use conditional_writes::{CHECK_WRITERS, UnfitStore, check_conditional_writes};
 pub use document::{Damage, Document, DocumentError, NumberedFiles};

@@ -52,6 +52,11 @@ impl AwsSigner {
         *request.headers_mut() = mem::take(headers);
         AwsAuthorizer::new(&credential, SERVICE, &self.region).try_authorize(&mut request, None)?;
         *headers = mem::take(request.headers_mut());
+
+        // Amazon quotes the request if it refuses the signature.
+        if let Some(token) = headers.get_mut("x-amz-security-token") {
+            token.set_sensitive(true);
+        }
         Ok(())
     }
 }

@@ -18,14 +18,18 @@ const SAMPLES_MAX: usize = 2000;
 const BYTES_MAX: usize = 4 << 20;
 /// The label with the name of a series.
 const NAME: &str = "__name__";
+/// The prefix of a label whose name Vivace needs itself.
+const EXPORTED: &str = "exported_";
 
 /// Samples that are sent together.
 #[derive(Debug)]
 pub(crate) struct Batch {
     at: UnixNanos,
     symbols: Symbols,
+    /// Labels that tell the series of this tenant and slot from those of others.
+    identity: Vec<Label>,
     /// Labels that are added to every series that has none of that name.
-    common_labels: Vec<Label>,
+    external_labels: Vec<Label>,
     /// Name of the label that an exemplar has.
     trace_id_label: Symbol,
     /// The labels of all samples, concatenated.
@@ -78,15 +82,18 @@ pub(super) struct TraceExemplar {
 }
 
 impl Batch {
-    /// An empty batch of a tick. All series get the common labels, unless they have one of that name.
-    pub(super) fn new(at: UnixNanos, common_labels: &BTreeMap<String, String>, trace_id_label: &str) -> Self {
+    /// An empty batch of a tick. All series get the labels of the identity, and the external ones that they lack.
+    pub(super) fn new(
+        at: UnixNanos,
+        identity: &BTreeMap<String, String>,
+        external_labels: &BTreeMap<String, String>,
+        trace_id_label: &str,
+    ) -> Self {
         let mut symbols = Symbols::default();
-        let common_labels = common_labels.iter().filter(|(_, value)| !value.is_empty());
         Self {
             at,
-            common_labels: common_labels
-                .map(|(name, value)| (symbols.add(name), symbols.add(value)))
-                .collect(),
+            identity: symbols.add_labels(identity),
+            external_labels: symbols.add_labels(external_labels),
             trace_id_label: symbols.add(trace_id_label),
             symbols,
             labels: Vec::new(),
@@ -140,7 +147,11 @@ impl Batch {
         let symbols = &mut self.symbols;
         let mut labels: Vec<Label> =
             own.map(|(name, value)| (symbols.add(name), symbols.add(value))).collect();
-        labels.extend(&self.common_labels);
+        labels.extend(&self.external_labels);
+        for (name, _) in &mut labels {
+            *name = symbols.apart_from(&self.identity, *name);
+        }
+        labels.extend(&self.identity);
         // Of equal names the first stays.
         labels.sort_by(|(one, _), (other, _)| {
             symbols.texts[*one as usize].cmp(&symbols.texts[*other as usize])
@@ -203,6 +214,21 @@ struct Symbols {
 }
 
 impl Symbols {
+    fn add_labels(&mut self, labels: &BTreeMap<String, String>) -> Vec<Label> {
+        let labels = labels.iter().filter(|(_, value)| !value.is_empty());
+        labels.map(|(name, value)| (self.add(name), self.add(value))).collect()
+    }
+
+    /// Renames a label that would replace one of the identity, as Prometheus does when it scrapes. A name that has the
+    /// prefix already gets another, so that no two series become one.
+    fn apart_from(&mut self, identity: &[Label], name: Symbol) -> Symbol {
+        let stem = |symbol: Symbol| self.texts[symbol as usize].trim_start_matches(EXPORTED);
+        if identity.iter().all(|(reserved, _)| stem(*reserved) != stem(name)) {
+            return name;
+        }
+        self.add(&format!("{EXPORTED}{}", self.texts[name as usize]))
+    }
+
     fn add(&mut self, text: &str) -> Symbol {
         if let Some(symbol) = self.by_text.get(text) {
             return *symbol;

@@ -16,7 +16,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Certificate, Client, Identity, Url};
 use tokio::time::Instant;
 use vivace_model::{Secret, causes};
-use vivace_runtime::{Watched, WatchedError, configured_header, read_file};
+use vivace_runtime::{Watched, WatchedError, configured_header, read_file, without_echoes};
 
 use super::Receiver;
 use super::answer::WriteResponse;
@@ -36,6 +36,8 @@ pub(crate) struct HttpReceiver {
     /// When the files were last checked.
     checked: Mutex<Instant>,
     url: Url,
+    /// Those that the client adds to each request.
+    default_headers: HeaderMap,
     signer: Option<AwsSigner>,
 }
 
@@ -75,11 +77,12 @@ impl HttpReceiver {
         let url = Url::parse(&target.url).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
         // The error does not show the URL, which could contain a password.
         let url = url.ok_or("the URL of remote write must begin with http:// or https://")?;
-        let client = certified_client(target.clone(), default_headers(target)?);
+        let default_headers = default_headers(target)?;
+        let client = certified_client(target.clone(), default_headers.clone());
         let client = client.map_err(|error| format!("remote write cannot be set up: {}", causes(&error)))?;
         let region = Some(&target.aws_region).filter(|region| !region.is_empty());
         let signer = region.map(|region| AwsSigner::new(region)).transpose()?;
-        Ok(Self { client, checked: Mutex::new(Instant::now()), url, signer })
+        Ok(Self { client, checked: Mutex::new(Instant::now()), url, default_headers, signer })
     }
 
     /// The client with the newest certificates. A new one makes new connections.
@@ -200,7 +203,7 @@ impl Receiver for HttpReceiver {
         if let Some(signer) = &self.signer {
             signer.sign(&self.url, &mut headers, &body).await?;
         }
-        let request = self.client().post(self.url.clone()).headers(headers).body(body);
+        let request = self.client().post(self.url.clone()).headers(headers.clone()).body(body);
         // Without the URL, which may have a password in it.
         let mut response = request.send().await.map_err(reqwest::Error::without_url)?;
         let mut text = Vec::new();
@@ -210,7 +213,8 @@ impl Receiver for HttpReceiver {
                 break;
             }
         }
-        let text = String::from_utf8_lossy(&text).into_owned();
+        let sent = headers.values().chain(self.default_headers.values());
+        let text = without_echoes(&String::from_utf8_lossy(&text), self.url.as_str(), sent);
         Ok(WriteResponse { status: response.status(), headers: response.headers().clone(), text })
     }
 }

@@ -77,7 +77,7 @@ fn only(receiver: &FakeReceiver, name: &str, service: &str) -> (Labels, Vec<Stor
 #[tokio::test]
 async fn a_label_tells_tenants_apart() {
     let receiver = FakeReceiver::new(Protocol::V2);
-    let target = Config { tenant_label: "tenant".into(), ..config() }.targets(true).remove(0);
+    let target = config().targets(true).remove(0);
     let remote_write =
         RemoteWrite::with_receiver(target, Arc::clone(&receiver) as _, &RemoteWriteMetrics::default());
     for (tenant, value) in [("shop", 1.0), ("bank", 2.0)] {
@@ -85,6 +85,14 @@ async fn a_label_tells_tenants_apart() {
         let found = receiver.series("calls_total", &[("service", "a"), ("tenant", tenant)]);
         assert_eq!(found.len(), 1, "{found:?}");
     }
+
+    // The dimensions of spans can neither replace it, nor each other.
+    let series = [calls(&[("tenant", "bank")], 3.0), calls(&[("exported_tenant", "bank")], 4.0)];
+    send_for(&remote_write, "shop", &[], &series).await;
+    for name in ["exported_tenant", "exported_exported_tenant"] {
+        assert_eq!(receiver.series("calls_total", &[("tenant", "shop"), (name, "bank")]).len(), 1, "{name}");
+    }
+    assert_eq!(receiver.series("calls_total", &[("tenant", "bank")]).len(), 1);
 }
 
 #[tokio::test]

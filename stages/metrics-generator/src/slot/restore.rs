@@ -10,6 +10,7 @@ use vivace_model::{Offset, UnixNanos, nanos};
 
 use super::{CLOCK_ERROR_MAX, SNAPSHOT_EVERY, Slot};
 use crate::error::SlotError;
+use crate::old_checkpoints;
 use crate::records::Cut;
 use crate::seek::first_since;
 use crate::state::SlotState;
@@ -21,6 +22,7 @@ const OTHER_SLOTS_SILENCE: Duration = Duration::from_secs(45);
 impl Slot {
     /// Goes on from the newest checkpoint.
     pub(super) async fn restore(&mut self) -> Result<SlotState, SlotError> {
+        old_checkpoints::move_to_current_name(&self.shared, self.receiver()).await;
         let state = self.newest_state().await?;
         let state = self.find_starts(state).await?;
         self.records.retain(|partition, _| partition.0 % state.slots == self.number);
