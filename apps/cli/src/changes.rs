@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn only_a_terminal_gets_operations_without_their_package() {
         let text = "1.5.0 calls shop.v1.Cart/Get.";
-        let part = |kind, text: &str| SentencePart { kind, text: text.into(), time_ms: None };
+        let part = |kind, text: &str| SentencePart { kind, text: text.into(), ..SentencePart::default() };
         let parts = [
             part(PartKind::Text, "1.5.0 calls "),
             part(PartKind::Operation, "shop.v1.Cart/Get"),

@@ -12,7 +12,7 @@ use vivace_model::quantity::{duration, estimated_count, estimated_duration, perc
 use vivace_model::time_units::MILLISECOND;
 
 pub use self::baseline::{Baseline, UnknownBaseline};
-pub use self::sentence::{PartKind, SentencePart};
+pub use self::sentence::{PartKind, Quotation, SentencePart};
 use crate::changes::Culprit;
 use crate::differences::Comparison;
 

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::error::Error;
 
 use vivace_api::changes::Change;
-use vivace_api::explain::Who;
+use vivace_api::explain::{Quotation, Who};
 use vivace_incidents::changes::phrase::{Phrase, phrase};
 use vivace_incidents::changes::wording::ALL_SPANS_MISSING;
 use vivace_model::counted;
@@ -169,8 +169,8 @@ fn cause_and_who(
     }
 }
 
-fn in_brackets(who: &Attribution<'_>) -> String {
-    format!(" ({})", key_and_value(who.best.feature))
+fn in_brackets(who: &Attribution<'_>) -> Phrase {
+    phrase![" (", key_and_value(who.best.feature), ")"]
 }
 
 /// `Only with service.version = 1.5.0: 100 % of these, 0 % of the others.`
@@ -185,7 +185,8 @@ pub(super) fn who(who: &Attribution<'_>) -> Who {
     let shares =
         format!("{} {affected}, {} {control}", percent(best.affected_share), percent(best.control_share));
 
-    let alike: Vec<_> = who.alike.iter().take(ALIKE_MAX).map(|fit| key_and_value(fit.feature)).collect();
+    let alike: Vec<_> =
+        who.alike.iter().take(ALIKE_MAX).map(|fit| key_and_value(fit.feature).text()).collect();
     let alike =
         if alike.is_empty() { String::new() } else { format!(" The same holds for {}.", listed(&alike)) };
 
@@ -193,18 +194,22 @@ pub(super) fn who(who: &Attribution<'_>) -> Who {
         attribute: best.feature.key.name(),
         value: best.feature.text(),
         condition: best.feature.condition().to_string(),
-        summary: format!("{how_often} with {}: {shares}.{alike}", key_and_value(best.feature)),
+        summary: format!("{how_often} with {}: {shares}.{alike}", key_and_value(best.feature).text()),
     }
 }
 
 /// `service.version = 1.5.0`: a sentence names an attribute without its scope.
-fn key_and_value(feature: Feature<'_>) -> String {
+fn key_and_value(feature: Feature<'_>) -> Phrase {
     let value = feature.text();
-    match (feature.key, feature.owner) {
-        (_, Owner::Flag(_)) => format!("the flag {value}"),
-        (Key::EventName, _) => format!("the event {value}"),
-        (Key::Span(key) | Key::Resource(key) | Key::Event(key), _) => format!("{key} = {value}"),
-    }
+    let (Key::Span(key) | Key::Resource(key) | Key::Event(key)) = feature.key else {
+        return phrase!["the event ", value];
+    };
+
+    let text = match feature.owner {
+        Owner::Flag(_) => format!("the flag {value}"),
+        Owner::Call | Owner::Caller(_) => format!("{key} = {value}"),
+    };
+    Phrase::quoting(Quotation::Value { attribute: key.to_owned(), value }, text)
 }
 
 /// What the answer cannot know. `omitted` is the number of significant findings that it has no room for.

@@ -7,16 +7,18 @@
 //!         answer_store: mutes ─► step: records, stalls and notices ◄─┴─► record_store: in the bucket ─► views
 //! ```
 //!
-//! Before each step, `alerts` evaluates the rules of saved views.
+//! Before each step, `alerts` evaluates the rules of saved views. `disclosure` decides what a message may quote.
 //! Does not own: what an incident is, and which are urgent (vivace-detector); routing and paging (Alertmanager).
 //! Guarantee: restarts and replicas neither lose a message nor repeat it, but for a retry with the same id.
 
 mod alerts;
 pub(crate) mod answer_store;
 mod config;
+mod credentials;
 pub(crate) mod damage;
 pub mod damage_report;
 mod destination;
+mod disclosure;
 mod examples;
 mod gaps;
 mod labels;

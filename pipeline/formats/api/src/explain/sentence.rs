@@ -16,6 +16,28 @@ pub struct SentencePart {
     /// The time that the words name, in milliseconds since the epoch. Only the kind `time` has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_ms: Option<u64>,
+    /// What the words quote, by which a notification decides whether they may leave. Only the server knows it.
+    #[serde(skip)]
+    pub quotation: Option<Quotation>,
+}
+
+/// What a part of a sentence quotes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Quotation {
+    /// An attribute with its value.
+    Value {
+        /// Its key, without a scope.
+        attribute: String,
+        /// Its value as the words have it.
+        value: String,
+    },
+    /// An error message or a statement, which the words may shorten.
+    Excerpt {
+        /// All of it.
+        whole: String,
+    },
+    /// What the author of an alert has chosen: its name, or the values of a group.
+    Chosen,
 }
 
 /// What a part of a sentence stands for.

@@ -38,9 +38,11 @@ pub(super) fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
 
     // The headline has no detail, so it names the message itself.
     let clause = match fact.increase.as_ref().and_then(|increase| increase.reason.as_ref()) {
-        Some(reason) if reason.is_verbatim => phrase![some_fail, " with ", gist(reason.message)],
-        Some(reason) if reason.is_only_one => phrase![some_fail, " with errors like ", gist(reason.message)],
-        Some(reason) => phrase![some_fail, ", most often with ", gist(reason.message)],
+        Some(reason) if reason.is_verbatim => phrase![some_fail, " with ", quoted(reason.message)],
+        Some(reason) if reason.is_only_one => {
+            phrase![some_fail, " with errors like ", quoted(reason.message)]
+        }
+        Some(reason) => phrase![some_fail, ", most often with ", quoted(reason.message)],
         None => phrase![some_fail, before],
     };
     let is_unexplained = matches!(fact.increase, Some(ErrorIncrease { origin: ErrorOrigin::Unknown, .. }));
@@ -52,6 +54,10 @@ pub(super) fn errors<'a>(fact: &Errors<'a>) -> FindingWords<'a> {
 
     let clause = Clause::without_service(clause.and(vanished));
     FindingWords { summary, figure: format!("{share} fail"), detail, clause }
+}
+
+fn quoted(message: &str) -> Phrase {
+    Phrase::excerpt(message, gist(message))
 }
 
 /// A long message without its asides, and without the outer errors that wrap its cause.

@@ -138,8 +138,11 @@ pub(super) fn operation(site: CallSite<'_>) -> Phrase {
 }
 
 /// A statement as people call it: `SELECT … FROM fares`. The detail of a finding has all of it.
-pub(super) fn query(site: CallSite<'_>) -> String {
-    let statement = site.name;
+pub(super) fn query(site: CallSite<'_>) -> Phrase {
+    Phrase::excerpt(site.name, short_statement(site.name))
+}
+
+fn short_statement(statement: &str) -> String {
     let Some((end, _)) = statement.char_indices().nth(STATEMENT_CHARS_MAX) else {
         return statement.to_owned();
     };

@@ -1,7 +1,7 @@
 //! Makes the API's changes of the incidents of alerts.
 
 use vivace_api::changes::{Change, ChangeKind, ExplainParameters, IncidentState};
-use vivace_api::explain::PartKind;
+use vivace_api::explain::{PartKind, Quotation};
 use vivace_detector::{HOUR, Minute};
 use vivace_model::counted;
 use vivace_summaries::timeline::millis;
@@ -53,7 +53,8 @@ fn change_of(
     incident: &AlertIncident,
     group: Option<&GroupDetail>,
 ) -> Change {
-    let summary = phrase![alert.name.as_str(), ": ", finding(incident, group)];
+    let summary =
+        phrase![Phrase::quoting(Quotation::Chosen, alert.name.clone()), ": ", finding(incident, group)];
     let is_open = incident.is_open();
     let is_breach = incident.breach.is_some();
     // The window of a fault during maintenance breaches for longer than its mute lasts.
@@ -99,7 +100,8 @@ pub(super) fn finding(incident: &AlertIncident, group: Option<&GroupDetail>) -> 
     match (incident.subject, &incident.breach) {
         (Subject::Group(_), Some(breach)) => {
             let verb = if incident.is_open() { " is " } else { " was " };
-            let of_group = group.map(|group| format!(" for {}", group.name));
+            let of_group =
+                group.map(|group| phrase![" for ", Phrase::quoting(Quotation::Chosen, group.name.clone())]);
             phrase![breach.measure.as_str(), verb, figure(&breach.figure), of_group]
         }
         (Subject::Group(_) | Subject::TooManyGroups, _) => {

@@ -1,7 +1,7 @@
 //! Words from which the wording modules of `changes` and vivace-explain make their sentences.
 //! Guarantee: a phrase can only be joined with others. Nothing can search or edit its words.
 
-use vivace_api::explain::{PartKind, SentencePart};
+use vivace_api::explain::{PartKind, Quotation, SentencePart};
 
 /// A sentence names so many things, and counts the others.
 const NAMES_MAX: usize = 3;
@@ -24,7 +24,7 @@ pub struct Phrase {
 impl Phrase {
     /// Words that stand for something which clients may show in their own way.
     pub(crate) fn of(kind: PartKind, text: impl Into<String>) -> Self {
-        Self { parts: vec![SentencePart { kind, text: text.into(), time_ms: None }] }
+        Self { parts: vec![SentencePart { kind, text: text.into(), ..SentencePart::default() }] }
     }
 
     /// The name of an operation.
@@ -34,7 +34,19 @@ impl Phrase {
 
     /// Words for a time. With `time_ms`, clients can write it in their own time zone.
     pub fn time(text: String, time_ms: u64) -> Self {
-        Self { parts: vec![SentencePart { kind: PartKind::Time, text, time_ms: Some(time_ms) }] }
+        Self {
+            parts: vec![SentencePart { kind: PartKind::Time, text, time_ms: Some(time_ms), quotation: None }],
+        }
+    }
+
+    /// Words that a notification may have to leave out or change.
+    pub fn quoting(quotation: Quotation, text: String) -> Self {
+        Self { parts: vec![SentencePart { text, quotation: Some(quotation), ..SentencePart::default() }] }
+    }
+
+    /// An error message or a statement, shortened to this text.
+    pub fn excerpt(whole: &str, text: String) -> Self {
+        Self::quoting(Quotation::Excerpt { whole: whole.to_owned() }, text)
     }
 
     /// This phrase, followed by more words. Neighbouring plain words become one part.
@@ -42,7 +54,7 @@ impl Phrase {
     pub fn and(mut self, words: impl Into<Self>) -> Self {
         for part in words.into().parts {
             match self.parts.last_mut() {
-                Some(last) if last.kind == PartKind::Text && part.kind == PartKind::Text => {
+                Some(last) if is_plain(last) && is_plain(&part) => {
                     last.text.push_str(&part.text);
                 }
                 _ => self.parts.push(part),
@@ -60,6 +72,10 @@ impl Phrase {
     pub fn into_parts(self) -> Vec<SentencePart> {
         self.parts
     }
+}
+
+fn is_plain(part: &SentencePart) -> bool {
+    part.kind == PartKind::Text && part.quotation.is_none()
 }
 
 impl From<&str> for Phrase {

@@ -51,8 +51,9 @@ settings! {
         alertmanager_url: Secret = Secret::default(),
         /// Headers of requests to Alertmanager, as `NAME=VALUE`, such as `X-Scope-OrgID=shop`.
         alertmanager_headers: Vec<Secret> = Vec::new(),
-        /// Put the service into the name of its alerts, so that no inhibit rule lets it suppress those of another.
-        service_in_alert_name: bool = false,
+        /// Name each alert after its tenant, environment, service and dependency or rule, so that no inhibit rule lets
+        /// it suppress an unrelated one. Otherwise all are named `VivaceIncident`.
+        service_in_alert_name: bool = true,
         /// Labels of all alerts, as `LABEL=VALUE`. A value from the spans takes precedence.
         labels: Vec<String> = Vec::new(),
         /// Labels from resource attributes, as `LABEL=ATTRIBUTE`. They add to `namespace=k8s.namespace.name` and

@@ -1,8 +1,9 @@
-//! Sends messages over HTTP. Guarantee: no error has the URL, which may be a secret.
+//! Sends messages over HTTP. Guarantee: no error has the URL or a header, which may be secrets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use reqwest::header::HeaderMap;
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
 use serde_json::Value;
@@ -10,8 +11,10 @@ use vivace_api::USER_AGENT;
 use vivace_api::changes::{Change, ChangeKind};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::MILLISECOND;
+use vivace_runtime::without_echoes;
 
 use super::config::{Format, IncidentsConfig};
+use super::disclosure::Disclosed;
 use super::labels;
 use super::message::{Message, Status, inert};
 
@@ -25,6 +28,7 @@ const TEST_ALERT_MS: u64 = 5 * 60_000;
 pub(super) struct Destination {
     pub(super) format: Format,
     url: Url,
+    headers: HeaderMap,
     client: Client,
 }
 
@@ -51,10 +55,10 @@ impl Destination {
     pub(super) fn all(config: &IncidentsConfig) -> Result<Vec<Self>, SendError> {
         let destination = |(format, url)| {
             let headers = config.headers(format).map_err(SendError::Settings)?;
-            let client = Client::builder().user_agent(USER_AGENT).default_headers(headers);
+            let client = Client::builder().user_agent(USER_AGENT).default_headers(headers.clone());
             // A redirected request may arrive without its body.
             let client = client.timeout(TIMEOUT).redirect(Policy::none()).build();
-            Ok(Self { format, url, client: client.map_err(SendError::Unanswered)? })
+            Ok(Self { format, url, headers, client: client.map_err(SendError::Unanswered)? })
         };
         config.destination_urls().map_err(SendError::Settings)?.into_iter().map(destination).collect()
     }
@@ -74,7 +78,12 @@ impl Destination {
                 let start =
                     response.chunk().await.map_err(|error| SendError::Unanswered(error.without_url()))?;
                 let start = start.unwrap_or_default();
-                let text = inert(&String::from_utf8_lossy(&start[..start.len().min(ANSWER_BYTES_MAX)]));
+                let text = without_echoes(
+                    &String::from_utf8_lossy(&start),
+                    self.url.as_str(),
+                    self.headers.values(),
+                );
+                let text = inert(&text[..text.floor_char_boundary(ANSWER_BYTES_MAX)]);
                 return Err(SendError::Refused { status, text });
             }
         }
@@ -105,9 +114,8 @@ pub async fn send_test(
         labels: labels::of(config, None, &id, &incident, &BTreeMap::new()),
         id,
         tenant: None,
-        incident,
+        disclosed: Disclosed::new(config, &incident, &[]),
         status: Status::Test(now_ms + TEST_ALERT_MS),
-        cause: String::new(),
         traces: Vec::new(),
         page: page.clone(),
     }];

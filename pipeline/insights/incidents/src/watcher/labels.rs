@@ -1,13 +1,15 @@
 //! The labels of an alert, by which Alertmanager identifies, routes, silences and inhibits it.
-//! Guarantee: their values are exact, since matchers compare them.
+//! Guarantee: values from spans lose their credentials, but are otherwise exact, since matchers compare them. That
+//! happens here and not when they are sent, so that an upgrade changes no label of an open alert.
 
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use vivace_api::changes::Change;
+use vivace_api::changes::{Change, ChangeKind, CulpritKind};
 use vivace_model::TenantId;
 
 use super::config::IncidentsConfig;
+use super::credentials::scrubbed_value;
 use super::message::inert;
 
 const ALERT_NAME: &str = "VivaceIncident";
@@ -30,18 +32,45 @@ pub(super) fn of(
     for (name, value) in identity(tenant, id, incident) {
         // A setting fills in the environment that spans lack.
         if !value.is_empty() || !labels.contains_key(&name) {
-            labels.insert(name, value);
+            labels.insert(name, scrubbed_value(&value));
         }
     }
 
-    let instance = instance(tenant, incident);
-    set(&mut labels, "instance", Some(&instance));
     set(&mut labels, "dependency", incident.dependency.as_deref());
-    set(&mut labels, "rule", incident.alert.as_deref());
+    labels.extend(incident.alert.clone().map(|rule| ("rule".into(), rule)));
+    labels.insert("instance".into(), instance(tenant, incident));
     if config.service_in_alert_name {
-        labels.insert("alertname".into(), format!("{ALERT_NAME}:{instance}"));
+        labels.insert("alertname".into(), alert_name(&labels, incident));
     }
     labels
+}
+
+/// `VivaceIncident:shop/production/checkout/dependency=pg`. By the default rules of kube-prometheus-stack, a critical
+/// alert inhibits the warnings of its name. So only alerts about the same thing may have the same.
+fn alert_name(labels: &Labels, incident: &Change) -> String {
+    let label = |name: &str| labels.get(name).filter(|value| !value.is_empty()).map(|value| quoted(value));
+    let service = label("service").unwrap_or_else(|| "*".to_owned());
+    let mut parts: Vec<_> =
+        [label("tenant"), label("environment"), Some(service)].into_iter().flatten().collect();
+
+    let link = incident.culprits.first().filter(|culprit| culprit.kind == CulpritKind::Link);
+    let callee = link.and_then(|link| link.service.as_deref()).map(|name| quoted(&scrubbed_value(name)));
+    // These kinds are about the watch itself, which no outage may hide.
+    let is_of_watch = matches!(incident.kind, ChangeKind::BlindAlert | ChangeKind::Unwatched);
+    for (name, value) in [
+        ("namespace", label("service_namespace")),
+        ("dependency", label("dependency").or(callee)),
+        ("rule", label("rule")),
+        ("kind", label("kind").filter(|_| is_of_watch)),
+    ] {
+        parts.extend(value.map(|value| format!("{name}={value}")));
+    }
+    format!("{ALERT_NAME}:{}", parts.join("/"))
+}
+
+/// A value that cannot be taken for several parts of a name.
+fn quoted(value: &str) -> String {
+    if value.contains(['/', '=', '"']) { json!(value).to_string() } else { value.to_owned() }
 }
 
 /// The labels of an alert that release 0.5 has fired. With any others, it would be a second alert.
@@ -77,18 +106,20 @@ fn instance(tenant: Option<&TenantId>, incident: &Change) -> String {
         incident.namespace.as_deref(),
         Some(service),
     ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join("/")
+    parts.into_iter().flatten().map(scrubbed_value).collect::<Vec<_>>().join("/")
 }
 
 fn set(labels: &mut Labels, name: &str, value: Option<&str>) {
     if let Some(value) = value.filter(|value| !value.is_empty()) {
-        labels.insert(name.into(), value.into());
+        labels.insert(name.into(), scrubbed_value(value));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use vivace_api::changes::ChangeKind;
+    use std::collections::BTreeSet;
+
+    use vivace_api::changes::Culprit;
 
     use super::*;
 
@@ -105,7 +136,6 @@ mod tests {
     #[test]
     fn labels_are_exact_and_spans_take_precedence_over_settings() {
         let config = IncidentsConfig {
-            service_in_alert_name: true,
             labels: vec!["namespace=monitoring".into(), "team=platform".into()],
             label_attributes: vec!["team=resource.owner".into()],
             ..IncidentsConfig::default()
@@ -115,7 +145,7 @@ mod tests {
         assert_eq!(
             json!(of(&config, Some(&"shop".parse().unwrap()), "1", &incident(), &attributes)),
             json!({
-                "alertname": "VivaceIncident:shop/production/Catalog.API",
+                "alertname": "VivaceIncident:shop/production/Catalog.API/dependency=pg.example",
                 "instance": "shop/production/Catalog.API",
                 "incident": "1",
                 "tenant": "shop",
@@ -132,8 +162,52 @@ mod tests {
     }
 
     #[test]
-    fn the_name_and_the_alerts_of_release_0_5_stay() {
-        let labels = of(&IncidentsConfig::default(), None, "1", &incident(), &BTreeMap::new());
+    fn unrelated_alerts_have_different_names() {
+        let service =
+            |name: &str| Change { kind: ChangeKind::Errors, service: name.into(), ..Change::default() };
+        let rule = |kind, name: &str| Change { kind, alert: Some(name.into()), ..service("") };
+        let link = Culprit { kind: CulpritKind::Link, service: Some("c".into()), ..Culprit::default() };
+        let incidents = [
+            service("a"),
+            service("b"),
+            service("a/b"),
+            service(""),
+            Change { environment: Some("a".into()), ..service("b") },
+            Change { namespace: Some("a".into()), ..service("b") },
+            Change { dependency: Some("b".into()), ..service("a") },
+            Change { culprits: vec![link], ..service("a") },
+            Change { service: "a".into(), ..rule(ChangeKind::Alert, "a") },
+            Change { kind: ChangeKind::Unwatched, ..service("") },
+            rule(ChangeKind::Alert, "a"),
+            rule(ChangeKind::BlindAlert, "a"),
+            rule(ChangeKind::BlindAlert, "b"),
+        ];
+        let name = |tenant: &str, incident: &Change| {
+            let tenant = tenant.parse().unwrap();
+            of(&IncidentsConfig::default(), Some(&tenant), "1", incident, &BTreeMap::new())["alertname"]
+                .clone()
+        };
+
+        let names: BTreeSet<_> =
+            incidents.iter().flat_map(|incident| [name("shop", incident), name("bank", incident)]).collect();
+        assert_eq!(names.len(), 2 * incidents.len(), "{names:#?}");
+
+        let slower = Change { kind: ChangeKind::Slower, ..service("a") };
+        assert_eq!([name("shop", &slower), name("shop", &service("a"))], ["VivaceIncident:shop/a"; 2]);
+    }
+
+    #[test]
+    fn no_label_has_a_credential() {
+        let url = || "redis://:hunter@cache".to_owned();
+        let incident = Change { service: url(), dependency: Some(url()), ..incident() };
+        let labels = of(&IncidentsConfig::default(), None, "1", &incident, &[("team".into(), url())].into());
+        assert!(!format!("{labels:?}").contains("hunter"), "{labels:?}");
+    }
+
+    #[test]
+    fn the_plain_name_can_be_kept_and_the_alerts_of_release_0_5_stay() {
+        let config = IncidentsConfig { service_in_alert_name: false, ..IncidentsConfig::default() };
+        let labels = of(&config, None, "1", &incident(), &BTreeMap::new());
         assert_eq!(labels["alertname"], "VivaceIncident");
 
         let adopted = of_release_0_5(None, "1", &incident());

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use reqwest::Url;
 use serde_json::{Value, json};
-use vivace_api::changes::Change;
 use vivace_model::TenantId;
 
 use super::config::Format;
+use super::disclosure::Disclosed;
 
 /// Alertmanager resolves an alert by itself if no process has repeated it for this long.
 const ALERT_LIFETIME_MS: u64 = 4 * 3_600_000;
@@ -23,12 +23,10 @@ pub(super) struct Message {
     pub(super) id: String,
     /// None without multi-tenancy.
     pub(super) tenant: Option<TenantId>,
-    pub(super) incident: Change,
+    pub(super) disclosed: Disclosed,
     pub(super) status: Status,
     /// The identity of its alert, so they are the same in all messages with this id.
     pub(super) labels: BTreeMap<String, String>,
-    /// The answer of its explanation; empty if that has found nothing clear.
-    pub(super) cause: String,
     /// The ids of example traces. Only the incidents of alerts have any.
     pub(super) traces: Vec<String>,
     /// The URL of the web UI.
@@ -83,7 +81,7 @@ impl Message {
             link.set_path(&format!("{}/incident", self.page.path().trim_end_matches('/')));
             link.query_pairs_mut()
                 .append_pair("id", &self.id)
-                .extend_pairs(self.incident.environment.iter().map(|name| ("environment", name)))
+                .extend_pairs(self.disclosed.incident().environment.iter().map(|name| ("environment", name)))
                 .extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant.as_str())));
         }
         link.into()
@@ -103,7 +101,7 @@ impl Message {
 
     /// An element of Alertmanager's list.
     fn alert(&self, now_ms: u64) -> Value {
-        let incident = &self.incident;
+        let incident = self.disclosed.incident();
         let culprits: Vec<_> = incident.culprits.iter().map(|culprit| inert(&culprit.name)).collect();
         let ends_ms = match self.status {
             Status::Test(at_ms) => at_ms,
@@ -116,7 +114,7 @@ impl Message {
                 "summary": inert(&incident.summary),
                 "description": self.paragraphs().join(" "),
                 "culprit": culprits.join(", "),
-                "cause": inert(&self.cause),
+                "cause": inert(self.disclosed.cause()),
                 "impact": inert(&incident.impact),
                 "answer": self.last_answer().unwrap_or_default(),
                 "state": self.status.name(),
@@ -131,7 +129,7 @@ impl Message {
 
     /// Its fields are data, as spans have them. Only `text` is meant for a chat.
     fn event(&self) -> Value {
-        let incident = &self.incident;
+        let incident = self.disclosed.incident();
         json!({
             "id": self.id,
             "state": self.status.name(),
@@ -148,7 +146,7 @@ impl Message {
             "until": self.status.until_ms().map(rfc_3339),
             "summary": incident.summary,
             "detail": incident.detail,
-            "cause": self.cause,
+            "cause": self.disclosed.cause(),
             "impact": incident.impact,
             "alert": incident.alert,
             "traces": self.trace_links(),
@@ -180,7 +178,7 @@ impl Message {
     fn headline(&self) -> String {
         let tenant = self.tenant.as_ref().map(TenantId::as_str);
         let places: Vec<_> =
-            tenant.into_iter().chain(self.incident.environment.as_deref()).map(inert).collect();
+            tenant.into_iter().chain(self.disclosed.incident().environment.as_deref()).map(inert).collect();
         let place = if places.is_empty() { String::new() } else { format!(" ({})", places.join(", ")) };
 
         let state = match self.status {
@@ -190,25 +188,26 @@ impl Message {
             Status::Lost(_) => "No longer followed",
             Status::Muted(_) => "Muted",
         };
-        let since = minute(self.incident.since_ms);
+        let since = minute(self.disclosed.incident().since_ms);
         let time = match self.status {
             Status::Ended(at_ms) => format!("from {since} to {}", minute(at_ms)),
             _ => format!("since {since}"),
         };
-        format!("{state}{place}: {}, {time} UTC", inert(&self.incident.summary))
+        format!("{state}{place}: {}, {time} UTC", inert(&self.disclosed.incident().summary))
     }
 
     fn paragraphs(&self) -> Vec<String> {
+        let incident = self.disclosed.incident();
+
         // A long explanation begins with a label of its own.
-        let cause = self.cause.strip_prefix("Cause: ").unwrap_or(&self.cause);
+        let cause = self.disclosed.cause().trim_start_matches("Cause: ");
         let cause = (!cause.is_empty()).then(|| format!("Why: {}.", inert(cause)));
-        let facts =
-            format!("{} {}", inert(&self.incident.impact), inert(&self.incident.detail)).trim().to_owned();
+        let facts = format!("{} {}", inert(&incident.impact), inert(&incident.detail)).trim().to_owned();
         cause.into_iter().chain((!facts.is_empty()).then_some(facts)).chain(self.last_answer()).collect()
     }
 
     fn last_answer(&self) -> Option<String> {
-        let answer = self.incident.answers.last()?;
+        let answer = self.disclosed.incident().answers.last()?;
         Some(inert(&answer.sentence(|millis| format!("{} UTC", minute(millis)))))
     }
 }
@@ -257,9 +256,11 @@ fn minute(millis: u64) -> String {
 #[cfg(test)]
 mod tests {
     use vivace_api::answers::IncidentAnswer;
-    use vivace_api::changes::Culprit;
+    use vivace_api::changes::{Change, Culprit};
 
     use super::*;
+    use crate::changes::phrase::Phrase;
+    use crate::watcher::IncidentsConfig;
 
     fn message(text: &str, status: Status) -> Message {
         let incident = Change {
@@ -278,10 +279,13 @@ mod tests {
         Message {
             id: "1".into(),
             tenant: Some(TenantId::default()),
-            incident,
+            disclosed: Disclosed::new(
+                &IncidentsConfig::default(),
+                &incident,
+                &Phrase::from(text).into_parts(),
+            ),
             status,
             labels: BTreeMap::new(),
-            cause: text.into(),
             traces: Vec::new(),
             page: "https://traces.example/tempo/".parse().unwrap(),
         }

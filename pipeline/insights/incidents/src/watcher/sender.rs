@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use reqwest::Url;
 use tracing::{info, warn};
 use vivace_api::changes::Change;
-use vivace_api::explain::{Explanation, Verdict};
+use vivace_api::explain::{Explanation, SentencePart, Verdict};
 use vivace_detector::{Cause, Incident};
 use vivace_endpoint::api::Api;
 use vivace_model::{TenantId, UnixNanos, causes};
@@ -17,6 +17,7 @@ use vivace_query::{Caller, Engine, QueryError, QueryResult};
 
 use super::config::{Format, IncidentsConfig};
 use super::destination::{Destination, SendError};
+use super::disclosure::Disclosed;
 use super::examples::Examples;
 use super::message::Message;
 use super::metrics::{DestinationLabels, IncidentMetrics};
@@ -44,6 +45,7 @@ pub type Explainer = for<'a> fn(
 pub(super) struct Sender {
     api: Arc<Api>,
     explainer: Explainer,
+    config: IncidentsConfig,
     page: Url,
     destinations: Vec<Destination>,
     metrics: IncidentMetrics,
@@ -72,7 +74,7 @@ struct Failure {
 }
 
 struct Explained {
-    summary: String,
+    summary: Vec<SentencePart>,
     /// The culprits at that time.
     cause: Cause,
     at_ms: u64,
@@ -98,6 +100,7 @@ impl Sender {
         Ok(Self {
             api,
             explainer,
+            config: config.clone(),
             page,
             destinations,
             metrics,
@@ -227,7 +230,7 @@ impl Sender {
         let mut incident = known.unwrap_or_else(|| unconfirmed(notice));
         let cause = match record {
             Some(record) => self.cause(turn, notice, record, &incident).await,
-            None => String::new(),
+            None => Vec::new(),
         };
 
         // The round has already warned if they cannot be read.
@@ -240,30 +243,35 @@ impl Sender {
         Message {
             id: notice.id.clone(),
             tenant: self.api.engine.has_tenants().then(|| tenant.clone()),
-            incident,
+            disclosed: Disclosed::new(&self.config, &incident, &cause),
             status: notice.status(),
             labels: notice.labels.clone(),
-            cause,
             traces,
             page: self.page.clone(),
         }
     }
 
-    async fn cause(&self, turn: &Turn<'_>, notice: &Notice, record: &Incident, change: &Change) -> String {
+    async fn cause(
+        &self,
+        turn: &Turn<'_>,
+        notice: &Notice,
+        record: &Incident,
+        change: &Change,
+    ) -> Vec<SentencePart> {
         let key = (turn.tenant.clone(), notice.id.clone());
         if let Some(summary) = self.known_explanation(&key, &record.cause) {
             return summary;
         }
 
         // A repeated alert gets its cause in a later turn.
-        let Some(summary) = self.explain(turn, change).await else { return String::new() };
+        let Some(summary) = self.explain(turn, change).await else { return Vec::new() };
         let at_ms = self.api.now().as_millis();
         let explained = Explained { summary: summary.clone(), cause: record.cause.clone(), at_ms };
         self.explanations.lock().insert(key, explained);
         summary
     }
 
-    fn known_explanation(&self, key: &(TenantId, String), cause: &Cause) -> Option<String> {
+    fn known_explanation(&self, key: &(TenantId, String), cause: &Cause) -> Option<Vec<SentencePart>> {
         let now_ms = self.api.now().as_millis();
         let mut explanations = self.explanations.lock();
         explanations.retain(|_, explained| explained.at_ms + EXPLANATION_KEPT_MS > now_ms);
@@ -274,22 +282,24 @@ impl Sender {
     }
 
     /// The answer of an incident's explanation; empty unless that is clear. None if the turn has no time left.
-    async fn explain(&self, turn: &Turn<'_>, incident: &Change) -> Option<String> {
+    async fn explain(&self, turn: &Turn<'_>, incident: &Change) -> Option<Vec<SentencePart>> {
         // The explanation of a gap would only repeat its detail.
         if incident.culprits.is_empty() {
-            return Some(String::new());
+            return Some(Vec::new());
         }
 
         let caller = caller_for(turn.tenant);
         let explaining = (self.explainer)(&self.api.engine, &caller, incident);
         let error = match turn.budget.attempt(explaining).await? {
-            Ok(Ok(answer)) if answer.value.verdict == Verdict::Changed => return Some(answer.value.summary),
-            Ok(Ok(_)) => return Some(String::new()),
+            Ok(Ok(answer)) if answer.value.verdict == Verdict::Changed => {
+                return Some(answer.value.summary_parts);
+            }
+            Ok(Ok(_)) => return Some(Vec::new()),
             Ok(Err(error)) => causes(&error),
             Err(elapsed) => elapsed.to_string(),
         };
         warn!(tenant = %turn.tenant, error, "cannot explain an incident, so it is sent without its cause");
-        Some(String::new())
+        Some(Vec::new())
     }
 }
 

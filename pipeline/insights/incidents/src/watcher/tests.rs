@@ -398,3 +398,16 @@ async fn an_incident_that_release_0_5_has_sent_is_not_sent_again_and_ends_under_
     assert_eq!(tenant.round(since + 25, &later), [format!("{id} Ended"), format!("{} Open", later[1].id)]);
     assert_eq!(tenant.round(since + 26, &later), NONE);
 }
+
+#[test]
+fn an_open_alert_keeps_its_labels_when_the_settings_change() {
+    let config = IncidentsConfig { service_in_alert_name: false, ..IncidentsConfig::default() };
+    let mut tenant = Tenant { config, ..Tenant::default() };
+    tenant.round(22, &[errors(20)]);
+    let labels = tenant.notices()[0].labels.clone();
+
+    tenant.config = IncidentsConfig { labels: vec!["cluster=eu".into()], ..IncidentsConfig::default() };
+    tenant.round(30, &[ended(errors(20), 24), open("cart", Signal::Errors, 28)]);
+    assert_eq!((&tenant.notices()[0].labels, labels["alertname"].as_str()), (&labels, "VivaceIncident"));
+    assert!(tenant.notices()[1].labels["alertname"].ends_with("production/cart"));
+}

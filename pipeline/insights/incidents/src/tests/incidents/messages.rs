@@ -8,6 +8,7 @@ mod ignored_errors;
 mod installation;
 mod late_spans;
 mod replicas;
+mod secrets;
 mod upgrades;
 mod weeks;
 

@@ -1,0 +1,173 @@
+//! What a message may disclose of spans. A chat has more readers than Vivace, and no redaction reaches it.
+//! Owns: the attributes whose values may leave. Does not own: what a credential looks like (`credentials`).
+//! Guarantee: every string of an incident is scrubbed, also those of fields that are added later.
+
+use serde_json::Value;
+use vivace_api::changes::Change;
+use vivace_api::explain::{Quotation, SentencePart};
+
+use super::config::IncidentsConfig;
+use super::credentials::{scrubbed, scrubbed_value};
+
+/// The attributes that describe infrastructure. A namespace is not listed as a whole if it has free text or personal
+/// data, as `k8s.pod.annotation.…`, `process.command_line` and `cloud.account.id` do.
+const INFRASTRUCTURE: &str = "\
+    service.name service.namespace service.version service.instance.id deployment.environment \
+    deployment.environment.name deployment.name deployment.id version region zone cluster datacenter \
+    k8s.cluster.name k8s.namespace.name k8s.node.name k8s.pod.name k8s.pod.ip k8s.pod.uid k8s.container.name \
+    k8s.deployment.name k8s.replicaset.name k8s.statefulset.name k8s.daemonset.name k8s.job.name k8s.cronjob.name \
+    container.id container.name container.image.name container.image.tag container.runtime \
+    host.name host.id host.type host.arch host.image.name os.type os.name os.version \
+    cloud.provider cloud.platform cloud.region cloud.availability_zone faas.name faas.version faas.coldstart \
+    process.runtime.name process.runtime.version telemetry.sdk.name telemetry.sdk.language telemetry.sdk.version \
+    server.address server.port net.peer.name net.peer.port net.host.name net.host.port peer.service \
+    network.protocol.name network.protocol.version network.transport http.flavor url.scheme url.template \
+    http.route http.method http.request.method http.status_code http.response.status_code \
+    rpc.system rpc.system.name rpc.service rpc.method rpc.grpc.status_code graphql.operation.type \
+    db.system db.system.name db.name db.namespace db.operation db.operation.name db.collection.name db.sql.table \
+    messaging.system messaging.destination.name messaging.destination.partition.id messaging.consumer.group.name \
+    gen_ai.system gen_ai.provider.name gen_ai.request.model gen_ai.operation.name \
+    feature_flag.variant feature_flag.result.variant cache.hit";
+
+/// Maximum length of an error message or a statement that is quoted without its credentials, in characters.
+const EXCERPT_CHARS_MAX: usize = 120;
+
+/// An incident and its cause, as they may leave Vivace. A message can have no others.
+#[derive(Clone, Debug)]
+pub(super) struct Disclosed {
+    incident: Change,
+    cause: String,
+}
+
+impl Disclosed {
+    pub(super) fn new(config: &IncidentsConfig, incident: &Change, cause: &[SentencePart]) -> Self {
+        let mut fields = serde_json::to_value(incident).expect("the keys of its maps are strings");
+        scrub(&mut fields);
+        let mut disclosed: Change = serde_json::from_value(fields).expect("no name of a variant is a secret");
+
+        if !incident.summary_parts.is_empty() {
+            disclosed.summary = sentence(config, &incident.summary_parts);
+        }
+        // Authors are users of Vivace, whose colleagues need to know who has answered.
+        for (answer, original) in disclosed.answers.iter_mut().zip(&incident.answers) {
+            answer.author.clone_from(&original.author);
+        }
+        Self { incident: disclosed, cause: sentence(config, cause) }
+    }
+
+    pub(super) const fn incident(&self) -> &Change {
+        &self.incident
+    }
+
+    /// The answer of its explanation; empty if that has found nothing clear.
+    pub(super) fn cause(&self) -> &str {
+        &self.cause
+    }
+}
+
+fn scrub(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = scrubbed(text),
+        Value::Array(values) => values.iter_mut().for_each(scrub),
+        Value::Object(fields) => fields.values_mut().for_each(scrub),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+fn sentence(config: &IncidentsConfig, parts: &[SentencePart]) -> String {
+    parts.iter().map(|part| words(config, part)).collect()
+}
+
+fn words(config: &IncidentsConfig, part: &SentencePart) -> String {
+    match &part.quotation {
+        None => scrubbed(&part.text),
+        Some(Quotation::Chosen) => scrubbed_value(&part.text),
+        Some(Quotation::Value { attribute, value }) if config.attributes().contains(attribute) => {
+            part.text.replace(value, &scrubbed_value(value))
+        }
+        Some(Quotation::Value { attribute, value })
+            if INFRASTRUCTURE.split(' ').any(|key| key == attribute) =>
+        {
+            part.text.replace(value, &scrubbed(value))
+        }
+        Some(Quotation::Value { attribute, .. }) => format!("one value of {attribute}, which the link shows"),
+        Some(Quotation::Excerpt { whole }) => excerpt(&part.text, whole),
+    }
+}
+
+/// The cut of an excerpt may have removed what marks a credential, so it is made again from the scrubbed text.
+fn excerpt(text: &str, whole: &str) -> String {
+    let safe = scrubbed(whole);
+    if safe == whole {
+        return text.to_owned();
+    }
+
+    match safe.char_indices().nth(EXCERPT_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &safe[..end]),
+        None => safe,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_api::answers::IncidentAnswer;
+    use vivace_api::changes::Culprit;
+
+    use super::*;
+    use crate::changes::phrase::Phrase;
+
+    fn cause(words: Phrase) -> String {
+        let config =
+            IncidentsConfig { label_attributes: vec!["owner=owner".into()], ..IncidentsConfig::default() };
+        Disclosed::new(&config, &Change::default(), &words.into_parts()).cause
+    }
+
+    #[test]
+    fn only_infrastructure_and_labels_have_their_values() {
+        for (attribute, value, expected) in [
+            ("k8s.pod.name", "pay-1", "k8s.pod.name = pay-1"),
+            ("server.address", "a:b@db", "server.address = ***@db"),
+            ("owner", "ann@example.com", "owner = ann@example.com"),
+            ("user.id", "17", "one value of user.id, which the link shows"),
+            ("k8s.pod.annotation.a", "b", "one value of k8s.pod.annotation.a, which the link shows"),
+        ] {
+            let quotation = Quotation::Value { attribute: attribute.into(), value: value.into() };
+            assert_eq!(cause(Phrase::quoting(quotation, format!("{attribute} = {value}"))), expected);
+        }
+    }
+
+    #[test]
+    fn an_excerpt_is_scrubbed_before_it_is_cut() {
+        let whole = "wrong password: 'two words' for the shop";
+        assert_eq!(cause(Phrase::excerpt(whole, "'two wo…".into())), "wrong password: *** for the shop");
+        assert_eq!(
+            cause(Phrase::excerpt("failed: no such coupon", "no such coupon".into())),
+            "no such coupon"
+        );
+    }
+
+    #[test]
+    fn every_field_of_an_incident_is_scrubbed_but_for_the_authors_of_answers() {
+        let text = || "GET /a?key=hunter".to_owned();
+        let author = "ann@example.com";
+        let incident = Change {
+            service: text(),
+            environment: Some(text()),
+            dependency: Some(text()),
+            summary: text(),
+            detail: text(),
+            affected: vec![text()],
+            culprits: vec![Culprit { name: text(), instance: Some(text()), ..Culprit::default() }],
+            answers: vec![IncidentAnswer {
+                author: author.into(),
+                comment: text(),
+                ..IncidentAnswer::default()
+            }],
+            ..Change::default()
+        };
+
+        let disclosed = Disclosed::new(&IncidentsConfig::default(), &incident, &[]);
+        assert!(!format!("{disclosed:?}").contains("hunter"), "{disclosed:?}");
+        assert_eq!(disclosed.incident.answers[0].author, author);
+    }
+}
