@@ -4,6 +4,7 @@
 # Words after the name tell several cases apart. With `nothing` as the name, no alert may fire.
 VivaceStageDown: {at: 5, series: {vivace_querier_jobs_running: 0+0x4 stale}}
 VivaceStageDown of an optional stage: {at: 30, series: {vivace_metrics_generator_partitions: 4x4 stale}}
+VivaceBackgroundStageDown: {at: 5, series: {vivace_probe_sent_total: 1+1x4 stale}}
 nothing without optional stages: {at: 9, series: {vivace_metrics_generator_partitions: _, vivace_probe_sent_total: _}}
 nothing during a restart: {at: 3, series: {vivace_ingester_partitions: 4x4 stale _x8 4x9}}
 VivacePartitionsWithoutOwner: {at: 6, series: {vivace_ingester_partitions: 3x40}}

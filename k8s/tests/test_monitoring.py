@@ -80,6 +80,12 @@ def test_rules_are_valid():
     promtool("check", "rules", RULES)
 
 
+def test_alerts_of_one_name_are_about_the_same() -> None:
+    """The inhibit rules of kube-prometheus-stack let a critical alert suppress the warnings of its name."""
+    rules = [rule for group in GROUPS for rule in group["rules"] if "alert" in rule]
+    assert len({(rule["alert"], rule["expr"]) for rule in rules}) == len({rule["alert"] for rule in rules})
+
+
 def test_every_alert_has_a_case():
     assert {name.split()[0] for name in ALERTS} == {*alerts(), "nothing"}
 
@@ -104,7 +110,7 @@ def stages_down(running: dict[str, str], namespace: str, stages: list[str]) -> d
     ]
     label = f'namespace="{namespace}",' if namespace else ""
     query = {
-        "expr": "group by (namespace, stage) (ALERTS{alertname='VivaceStageDown', alertstate='firing'})",
+        "expr": "group by (namespace, stage) (ALERTS{alertname=~'Vivace.*StageDown', alertstate='firing'})",
         "eval_time": "6m",
         "exp_samples": [{"labels": f'{{{label}stage="{stage}"}}', "value": 1} for stage in stages],
     }

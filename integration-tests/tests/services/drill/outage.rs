@@ -42,7 +42,7 @@ impl Outage {
             Self::Stage(Stage::Querier) => &["VivaceQueriesFailing", "VivaceProberUnanswered"],
             Self::Stage(Stage::QueryFrontend) => &["VivaceProberUnanswered"],
             Self::Stage(Stage::Compactor | Stage::MetricsGenerator) => &[],
-            Self::Prober | Self::Everything => &["VivaceStageDown prober"],
+            Self::Prober | Self::Everything => &["VivaceBackgroundStageDown prober"],
             Self::Kafka => &["VivaceLogDown", "VivaceProberRefused", "VivaceProberUnanswered"],
             Self::Bucket => &["VivaceStoreDown"],
             Self::Writes => &["VivaceStoreDown", "VivacePartitionNotStored"],
@@ -51,7 +51,10 @@ impl Outage {
             Self::Receiver => &["VivaceMetricsGeneratorCollectionsFailing"],
         };
         let killed = STAGES.into_iter().filter(|stage| self.kills(*stage));
-        let down = killed.map(|stage| format!("VivaceStageDown {}", stage_name(stage)));
+        let down = killed.map(|stage| match stage {
+            Stage::Compactor => "VivaceBackgroundStageDown compactor".to_owned(),
+            _ => format!("VivaceStageDown {}", stage_name(stage)),
+        });
         down.chain(alerts.iter().map(ToString::to_string)).collect()
     }
 

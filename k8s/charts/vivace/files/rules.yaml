@@ -37,15 +37,20 @@ groups:
         expr: namespace_stage:vivace_processes:expected{stage!~"compactor|prober"} unless namespace_stage:vivace_processes:count
         for: 2m
         labels: {severity: critical}
-        annotations: &stage
+        annotations:
           runbook_url: docs/reference/alerts.md#vivacestagedown
-          summary: No {{ $labels.stage }} is running.
-          description: Its processes are gone or do not finish their start, or Prometheus cannot read their metrics.
-      - alert: VivaceStageDown
+          summary: &stage_summary No {{ $labels.stage }} is running.
+          description: &stage_description >-
+            Its processes are gone or do not finish their start, or Prometheus cannot read their metrics.
+      # Under the same name, the usual inhibit rules would let any other stage suppress it.
+      - alert: VivaceBackgroundStageDown
         expr: namespace_stage:vivace_processes:expected{stage=~"compactor|prober"} unless namespace_stage:vivace_processes:count
         for: 2m
         labels: {severity: warning}
-        annotations: *stage
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacebackgroundstagedown
+          summary: *stage_summary
+          description: *stage_description
       - alert: VivacePartitionsWithoutOwner
         expr: |
           count by (namespace) (group by (namespace, partition) (vivace_topic_lag_records))
