@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::http::Request;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value as Json, json};
-use tower::ServiceExt;
 use vivace_access::Mask;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
@@ -73,7 +72,7 @@ impl Caller {
         if let Some(mask) = self.mask {
             request.extensions_mut().insert(Mask(Arc::new(VisibleSpans::parse(mask).unwrap())));
         }
-        self.fixture.router.clone().oneshot(request).await.unwrap()
+        self.fixture.send(request).await
     }
 
     pub async fn send(&self, path: &str) -> (u16, String) {
@@ -132,7 +131,7 @@ impl Caller {
     pub async fn post(&self, path: &str, body: &Json) -> Json {
         let request = Request::post(path).header("content-type", "application/json");
         let request = request.body(Body::from(body.to_string())).unwrap();
-        let (head, body) = self.fixture.router.clone().oneshot(request).await.unwrap().into_parts();
+        let (head, body) = self.fixture.send(request).await.into_parts();
 
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
         assert_eq!(head.status, 200, "{body:?}");

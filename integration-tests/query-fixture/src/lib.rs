@@ -9,6 +9,7 @@ pub mod caller;
 mod digests;
 pub mod scripted;
 pub mod status;
+mod stopped_clock;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -56,12 +57,15 @@ use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::of_service;
 
 pub use self::digests::digest_blocks;
+use self::stopped_clock::StoppedClock;
 
 pub const SPANS: &str = "vivace.spans";
 pub const LEDGER: &str = "vivace.ledger";
 pub const OWNERS: &str = "vivace.owners";
 pub const PARTITIONS: u32 = 4;
 pub const TRACE: [u8; 16] = [1; 16];
+/// The header of a client that shows warnings.
+pub const PARTIAL: (&str, &str) = ("x-vivace-partial", "allow");
 /// The trace in a path.
 pub const TRACE_HEX: &str = "01010101010101010101010101010101";
 /// When blocks were made.
@@ -393,16 +397,26 @@ impl Fixture {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let response = self.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
-        let (parts, body) = response.into_parts();
+        let (parts, body) = self.send(request.body(Body::empty()).unwrap()).await.into_parts();
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
         HttpResponse { status: parts.status, headers: parts.headers, body }
     }
 
+    /// The complete response to a request, which does not depend on the speed of the machine.
+    pub async fn send(&self, request: Request<Body>) -> axum::response::Response {
+        // A paused clock would jump to the timeout while the query waits for the socket of a remote source.
+        let has_sockets = !self.engine.config().history_url.is_empty();
+        let _clock = if has_sockets { None } else { StoppedClock::new() };
+
+        let (parts, body) = self.router.clone().oneshot(request).await.unwrap().into_parts();
+        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+        axum::response::Response::from_parts(parts, body.into())
+    }
+
     /// Names of the trace's spans, by the first version of the API, in order of their start.
     pub async fn names(&self) -> Vec<String> {
-        let answer =
-            self.get(&format!("/api/traces/{TRACE_HEX}"), &[("accept", "application/protobuf")]).await;
+        let headers = [("accept", "application/protobuf"), PARTIAL];
+        let answer = self.get(&format!("/api/traces/{TRACE_HEX}"), &headers).await;
         if answer.status == StatusCode::NOT_FOUND {
             return vec![];
         }

@@ -8,17 +8,14 @@ mod requests;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::timeout;
 use vivace_access::{Verb, new_entry};
 use vivace_model::{Clock, Random, SystemClock, TenantId};
 
 use self::process::{Answer, Process};
 use self::requests::{Request, requests};
 
-const LIMIT: Duration = Duration::from_secs(120);
 /// What anybody may ask: it tells no more than that the process is there.
 const OPEN: [&str; 4] = ["/live", "/ready", "/api/login", "/grpc.health.v1.Health/Check"];
 /// Nor do the views and files of the web UI.
@@ -146,7 +143,8 @@ async fn answers(
 
 #[tokio::test]
 async fn no_route_tells_of_others() {
-    timeout(LIMIT, Box::pin(check())).await.expect("it takes some seconds");
+    // Each request and each wait has a limit. One for all thousands of requests would depend on the machine's load.
+    Box::pin(check()).await;
 }
 
 async fn check() {

@@ -10,10 +10,12 @@ use std::time::Duration;
 use reqwest::Client;
 use serde_json::Value;
 use tempfile::NamedTempFile;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use vivace_testkit::Process;
 
 const WAIT_MAX: Duration = Duration::from_secs(120);
+/// Pause between two checks of a condition.
+const POLL_PAUSE: Duration = Duration::from_millis(20);
 
 /// The client of all tests, since a new one reads all of the system's CA certificates. It keeps no connections: they
 /// end with the runtime of their test.
@@ -28,8 +30,8 @@ pub(crate) struct Running {
     process: Process,
     /// After the process, which reads it when it is dropped.
     _log: NamedTempFile,
-    /// When waits fail.
-    deadline: Instant,
+    /// The sum of all pauses so far. Unlike the age of the process, it does not grow with the machine's load.
+    waited: Duration,
 }
 
 /// What the log says of a port.
@@ -71,16 +73,18 @@ impl Running {
         command.env("VIVACE_LOG_LEVEL", "info,vivace_runtime=debug").env("VIVACE_LOG_FORMAT", "json");
 
         let process = Process::spawn("vivace", command, log.path()).unwrap();
-        Self { process, _log: log, deadline: Instant::now() + WAIT_MAX }
+        Self { process, _log: log, waited: Duration::ZERO }
     }
 
     /// Fails if the process has ended, or the wait takes too long.
     pub(crate) async fn wait_a_moment(&mut self) {
         self.process.running().unwrap();
-        if Instant::now() > self.deadline {
+        if self.waited > WAIT_MAX {
             panic!("timed out; /ready says {:?}", self.get("/ready").await.unwrap().text().await);
         }
-        sleep(Duration::from_millis(20)).await;
+
+        self.waited += POLL_PAUSE;
+        sleep(POLL_PAUSE).await;
     }
 
     async fn is_ready(&self) -> bool {

@@ -14,7 +14,6 @@ use axum::http::response::Parts;
 use axum::http::{HeaderValue, Method, Request, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
-use tower::ServiceExt;
 use vivace_access::{Access, Config as AccessConfig, Mode, Port, Surroundings, Verb, new_entry};
 use vivace_log::NewRecord;
 use vivace_model::TenantId;
@@ -285,7 +284,7 @@ impl Guarded {
         }
         let guard = self.access.guard(port).unwrap();
         let response = match guard.admit(&mut head).await {
-            Ok(()) => self.fixture.router.clone().oneshot(Request::from_parts(head, body)).await.unwrap(),
+            Ok(()) => self.fixture.send(Request::from_parts(head, body)).await,
             Err(refusal) => refusal,
         };
         let (head, body) = response.into_parts();

@@ -12,7 +12,6 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value as Json, json};
-use tower::ServiceExt;
 use vivace_proto::otlp::trace::{ResourceSpans, Span, Status, TracesData};
 use vivace_testkit::{attribute, numbered_span, of_service};
 
@@ -57,7 +56,7 @@ impl Agent {
     }
 
     async fn send(&self, request: Request<Body>) -> HttpResponse {
-        let (head, body) = self.0.router.clone().oneshot(request).await.unwrap().into_parts();
+        let (head, body) = self.0.send(request).await.into_parts();
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
         HttpResponse { status: head.status, headers: head.headers, body }
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use serde_json::json;
-use tower::ServiceExt;
 use vivace_ledger::{EntryBody, Fingerprint, Proposal, Rejected, Truncation};
 use vivace_log::Notification;
 use vivace_model::block::BlockDescription;
@@ -223,7 +222,7 @@ async fn a_trace_warns_only_if_it_ran_during_a_loss_of_its_partition() {
 
         let pair = json!({"base": {"traceId": TRACE_HEX}, "compare": {"traceId": TRACE_HEX}});
         let request = Request::post("/api/v2/traces/diff").body(Body::from(pair.to_string())).unwrap();
-        let diff = site.fixture.router.clone().oneshot(request).await.unwrap();
+        let diff = site.fixture.send(request).await;
         assert_eq!(diff.status(), 200);
         assert_eq!(diff.headers().contains_key(WARNING), expected == LOSS);
     }

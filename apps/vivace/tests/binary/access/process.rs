@@ -2,17 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use reqwest::{Client, Method, StatusCode, Url};
 use serde_json::Value;
-use tokio::time::sleep;
 
 use super::requests::Request;
 use crate::running::{Port, Running, http, vivace};
 
 /// Headers that are not the same each time: the time, and offsets, which all tenants share (docs/guides/security.md).
 const CHANGING: [&str; 2] = ["date", "x-vivace-complete-through"];
+/// Timers that would change an answer, or its costs, if the machine is slow enough to reach them.
+const TIMERS: [&str; 5] = [
+    "VIVACE_INGESTER_BLOCK_AGE_MAX",
+    "VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT",
+    "VIVACE_QUERIER_LOG_END_WAIT",
+    "VIVACE_QUERIER_OWNER_TIMEOUT",
+    "VIVACE_QUERIER_OWNER_WAIT",
+];
 /// How a request over gRPC is refused whose caller is not known.
 const UNAUTHENTICATED: &str = "16";
 
@@ -45,6 +51,7 @@ impl Process {
     pub(crate) async fn start(folder: &Path) -> Self {
         let mut command = vivace(&folder.join("data"));
         command
+            .envs(TIMERS.map(|name| (name, "1h")))
             .env("VIVACE_MULTITENANCY_ENABLED", "true")
             .env("VIVACE_ACCESS_MODES", "tokens")
             .env("VIVACE_ACCESS_CREDENTIALS_FILE", folder.join("credentials.yaml"))
@@ -57,7 +64,7 @@ impl Process {
         let request = Request { path: "/metrics".into(), ..Request::default() };
         assert!(process.ask("http", &request, None).await.is_refused());
         while !process.running.log().contains("requests without access refused") {
-            sleep(Duration::from_millis(20)).await;
+            process.running.wait_a_moment().await;
         }
         process.ports = process.running.ports();
         process

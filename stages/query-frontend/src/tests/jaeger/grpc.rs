@@ -5,7 +5,6 @@ use axum::http::{Request, header};
 use bytes::{Buf, Bytes};
 use prost::Message;
 use serde_json::json;
-use tower::ServiceExt;
 use vivace_endpoint::metrics::RequestLabels;
 
 use super::*;
@@ -42,8 +41,7 @@ impl Jaeger {
     /// The messages of the answer, or the number of its error.
     async fn call(&self, name: &str, message: &[u8]) -> Result<Vec<Bytes>, String> {
         let path = if name.starts_with('/') { name.to_owned() } else { format!("{SERVICE}{name}") };
-        let (head, body) =
-            self.0.router.clone().oneshot(grpc_request(&path, message)).await.unwrap().into_parts();
+        let (head, body) = self.0.send(grpc_request(&path, message)).await.into_parts();
         if let Some(status) = head.headers.get("grpc-status") {
             return Err(status.to_str().unwrap().into());
         }

@@ -60,7 +60,7 @@ impl Plans for Caller {
             request.extensions_mut().insert(Mask(Arc::new(VisibleSpans::parse(mask).unwrap())));
         }
 
-        let (head, body) = self.fixture.router.clone().oneshot(request).await.unwrap().into_parts();
+        let (head, body) = self.fixture.send(request).await.into_parts();
         let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
         if head.status == 200 {
             Ok(serde_json::from_slice(&body).unwrap())
