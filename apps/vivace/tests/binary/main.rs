@@ -16,6 +16,7 @@ mod large_spans;
 mod layout;
 mod manual;
 mod memory;
+mod missing_block;
 mod openapi;
 mod plan;
 mod private_folders;

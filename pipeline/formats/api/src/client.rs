@@ -20,13 +20,15 @@ use crate::response::Response;
 pub const PROTOBUF: &str = "application/protobuf";
 /// The request header whose value `off` leaves the remote source out of an answer.
 pub const REMOTE_HEADER: &str = "x-vivace-history";
+/// The request header whose value `allow` declares that the client shows the warnings of a partial answer.
+pub const PARTIAL_HEADER: &str = "x-vivace-partial";
 /// A body of unknown length is in a buffer that doubles, and the allocator keeps the earlier ones for a while.
 const GROWING_COPIES: usize = 2;
 
 /// Gets a line of a response while it arrives.
 type Watch<'a> = &'a mut (dyn FnMut(&[u8]) + Send);
 
-/// A client of one server. Clones share their connections.
+/// A client of one server. It accepts partial answers, so check [`Response::warnings`]. Clones share their connections.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: reqwest::Client,
@@ -91,7 +93,12 @@ impl Client {
         url.path_segments_mut().expect("the URL is a base").pop_if_empty().extend(path);
         let tenant = self.tenant.clone().map(|tenant| (TenantId::HEADER, tenant));
         let remote = (!self.remote).then(|| (REMOTE_HEADER, "off".to_owned()));
-        Request { client: self.clone(), url, headers: tenant.into_iter().chain(remote).collect() }
+        let partial = (PARTIAL_HEADER, "allow".to_owned());
+        Request {
+            client: self.clone(),
+            url,
+            headers: tenant.into_iter().chain(remote).chain([partial]).collect(),
+        }
     }
 
     /// Looks up a trace; it has no spans if it does not exist. A partial trace is an error.

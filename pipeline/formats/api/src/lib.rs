@@ -33,7 +33,7 @@ pub mod table;
 mod value;
 
 pub use check::{OutsideScope, QueryCheck, QueryPosition};
-pub use client::{Client, PROTOBUF, REMOTE_HEADER, Request};
+pub use client::{Client, PARTIAL_HEADER, PROTOBUF, REMOTE_HEADER, Request};
 pub use error::ApiError;
 pub use estimate::Estimate;
 pub use freshness::{DELETED_BEFORE, Freshness, PLAIN_HISTORY, ROLES_MAY_LAG};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::http::{Extensions, HeaderMap};
 use reqwest::Url;
 use vivace_access::Mask;
-use vivace_api::REMOTE_HEADER;
+use vivace_api::{PARTIAL_HEADER, REMOTE_HEADER};
 use vivace_memory::Governor;
 use vivace_model::UnixNanos;
 use vivace_query::{Caller, Config, Engine, ParsedQuery, QueryError};
@@ -57,9 +57,15 @@ impl Api {
     /// The sender of a request, over HTTP or gRPC. The guard of the port has put the mask into the extensions.
     pub fn caller(&self, headers: &HeaderMap, extensions: &Extensions) -> Result<Caller, QueryError> {
         let mask = extensions.get().map(|Mask(visible)| Arc::clone(visible));
-        let caller = Caller::new(self.tenancy.tenants(headers)?, mask);
-        let is_local = headers.get(REMOTE_HEADER).is_some_and(|value| value == "off");
-        Ok(if is_local { caller.without_remote() } else { caller })
+        let mut caller = Caller::new(self.tenancy.tenants(headers)?, mask);
+
+        if headers.get(REMOTE_HEADER).is_some_and(|value| value == "off") {
+            caller = caller.without_remote();
+        }
+        if headers.get(PARTIAL_HEADER).is_some_and(|value| value == "allow") {
+            caller = caller.accepting_partial();
+        }
+        Ok(caller)
     }
 
     /// Parses a user's query. A syntax error suggests a correction, with names and values from the time range.

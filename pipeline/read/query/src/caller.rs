@@ -23,6 +23,8 @@ pub struct Caller {
     pub(crate) mask: Option<Arc<VisibleSpans>>,
     /// Whether the remote source may be queried.
     pub(crate) remote: bool,
+    /// Whether its client has declared that it shows the warnings of a partial answer.
+    pub(crate) accepts_partial: bool,
     /// Set once the query is admitted.
     pub(crate) deadline: Option<Deadline>,
     /// Set while a query is only planned.
@@ -56,6 +58,7 @@ impl Caller {
             tenants: tenants.into(),
             mask,
             remote: true,
+            accepts_partial: false,
             deadline: None,
             dry_run: None,
             max_age: Duration::ZERO,
@@ -89,6 +92,12 @@ impl Caller {
     #[must_use]
     pub fn without_remote(&self) -> Self {
         Self { remote: false, ..self.clone() }
+    }
+
+    /// The same caller, for whom [`Engine::check_partial_answer`](crate::Engine::check_partial_answer) never fails.
+    #[must_use]
+    pub fn accepting_partial(&self) -> Self {
+        Self { accepts_partial: true, ..self.clone() }
     }
 
     /// The same caller, whose queries are only planned.

@@ -65,8 +65,9 @@ settings! {
         /// Spans per search job; a larger block gets its own.
         #[unit = "spans"]
         job_rows_max: u64 = 500_000,
-        /// Result of a query that needs a damaged or missing block: `partial` or `error`.
-        damaged_blocks: DamagedBlocks = DamagedBlocks::Partial,
+        /// Result of a query that needs a damaged or missing block: `partial`, `error`, or `auto`, which is an error
+        /// only for clients that show no warnings, such as Grafana.
+        damaged_blocks: DamagedBlocks = DamagedBlocks::Auto,
         /// Look up a trace only in its id's partition. Disable it if other producers write records not keyed by trace
         /// id.
         partition_pruning: bool = true,
@@ -126,7 +127,7 @@ settings! {
         history_until: String = String::new(),
         /// The tenants that have history; empty: all. Without multi-tenancy: the tenants of Tempo that are read.
         history_tenants: Vec<String> = Vec::new(),
-        /// How long a query waits for Tempo, at most two thirds of its time. Then its answer is partial.
+        /// How long a query waits for Tempo, at most two thirds of its time. Then its answer is partial, or an error.
         history_timeout: Duration = Duration::from_secs(20),
         /// Longest time range of a search in Tempo. Longer ones are divided.
         history_search_range_max: Duration = Duration::from_hours(7 * 24),
@@ -151,8 +152,10 @@ settings! {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DamagedBlocks {
-    /// The data of all other blocks and recent data, marked as partial.
+    /// A partial answer if the client shows warnings, and an error otherwise.
     #[default]
+    Auto,
+    /// The data of all other blocks and recent data, marked as partial.
     Partial,
     /// An error.
     Error,

@@ -84,10 +84,10 @@ pub enum QueryError {
         /// The last error of a querier.
         message: String,
     },
-    /// A block is damaged, and an answer without it is useless or not allowed.
+    /// Spans cannot be read until an operator repairs something, and an answer without them is useless or not allowed.
     #[error("{0}")]
     Damaged(String),
-    /// The answer would come from the remote source or from saved files alone, and reading them has failed.
+    /// The answer needs the remote source or saved files, and reading them has failed.
     #[error("{0}")]
     Remote(String),
     /// A job failed on all queriers that were tried.

@@ -16,9 +16,9 @@ use vivace_traceql::ast::{Body, MetricsExpr};
 use crate::plain_search::PlainSearch;
 use crate::plan::SearchQuery;
 use crate::plan::scope::Window;
-use crate::remote::{Cause, RemoteError, RemoteSource};
+use crate::remote::{Cause, RemoteError, RemoteGap, RemoteSource};
 use crate::request::{SeriesQuery, TracesQuery};
-use crate::{Caller, Engine, PLAIN_ROLES, QueryError, QueryResult, TraceRequest};
+use crate::{Caller, Engine, PLAIN_ROLES, QueryResult, TraceRequest, Warnings};
 
 /// Tempo's metrics leave out the last 30 seconds. That matters while the switch is still ahead.
 const TOO_RECENT: Duration = Duration::from_secs(60);
@@ -50,8 +50,8 @@ impl Engine {
         &self,
         query: &TracesQuery,
         traces: &mut Vec<FoundTrace>,
-    ) -> Result<Option<String>, QueryError> {
-        let Some((remote, mut time)) = self.remote_part(&query.search) else { return Ok(None) };
+    ) -> Option<RemoteGap> {
+        let (remote, mut time) = self.remote_part(&query.search)?;
 
         // If Vivace's traces reach the limit, older ones cannot be in the answer.
         let last_position = (query.limit as usize).saturating_sub(1);
@@ -60,32 +60,19 @@ impl Engine {
         {
             time.start = time.start.max(UnixNanos(query.order.rank_of(last)));
             if time.is_empty() {
-                return Ok(None);
+                return None;
             }
         }
 
         let plain = without_roles(&query.search).map(|search| TracesQuery { search, ..*query });
-        let error = match remote.add_traces(plain.as_ref().unwrap_or(query), time, traces).await {
-            Ok(answer) => return Ok(answer.warnings.remote.or(plain.map(|_| PLAIN_ROLES.to_owned()))),
-            Err(error) => error,
-        };
-        let warning = remote.warning(&error);
-
-        // The answer of a search has no field for warnings, so Grafana would show that there are no such traces.
-        let is_before_switch = matches!(&query.search.blocks, Window::Of(range) if range.end <= remote.until);
-        if traces.is_empty() && is_before_switch {
-            return Err(match error.cause {
-                Cause::Forbidden => QueryError::Forbidden(warning),
-                Cause::Unsupported => QueryError::Invalid(warning),
-                Cause::Unanswered | Cause::Failed | Cause::Partial => QueryError::Remote(warning),
-            });
+        match remote.add_traces(plain.as_ref().unwrap_or(query), time, traces).await {
+            Ok(answer) => answer.warnings.remote.or(plain.map(|_| RemoteGap::partial(PLAIN_ROLES))),
+            Err(error) => Some(remote.warning(&error)),
         }
-
-        Ok(Some(warning))
     }
 
     /// The warning of a search for rows whose time is partly Tempo's.
-    pub(crate) fn remote_rows_warning(&self, query: &SearchQuery) -> Option<String> {
+    pub(crate) fn remote_rows_warning(&self, query: &SearchQuery) -> Option<RemoteGap> {
         let (remote, _) = self.remote_part(query)?;
         Some(remote.warning(&RemoteError::new(Cause::Unsupported, "Tempo cannot sort spans")))
     }
@@ -144,6 +131,16 @@ impl Engine {
         }
 
         remote.or_warning(remote.trace(caller, request.trace_id, excerpt, fragments).await)
+    }
+
+    /// Tempo is asked for every id, but hardly has spans of a trace that began long after the switch. Its failure then
+    /// remains a warning, so that an outage of Tempo does not fail the lookups of all new traces.
+    pub(crate) fn downgrade_remote_gap(&self, trace_start: UnixNanos, warnings: &mut Warnings) {
+        if let (Some(remote), Some(gap)) = (&self.remote, &mut warnings.remote)
+            && trace_start.before(self.config.trace_slack) >= remote.until
+        {
+            gap.cause = Cause::Partial;
+        }
     }
 }
 

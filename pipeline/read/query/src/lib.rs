@@ -38,6 +38,7 @@ mod memos;
 mod metrics;
 mod missing_spans;
 mod parsed_query;
+mod partial_answers;
 mod plain_search;
 mod plan;
 mod preview;
@@ -66,7 +67,7 @@ pub use query_result::{
     DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, OTHER_TOPIC, Omission, PLAIN_ROLES, QueryResult,
     QueryTotals, SHARD_CHANGED, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
 };
-pub use remote::{HistoryFileError, check_history_files, is_own_history_request};
+pub use remote::{HistoryFileError, RemoteGap, check_history_files, is_own_history_request};
 pub use reports::Reports;
 pub use request::tags::{Tags, TagsRequest};
 pub use request::{SearchRequest, SeriesRequest};

@@ -13,7 +13,7 @@ use vivace_model::scan::TimeRange;
 use vivace_proto::internal::JobCosts;
 use vivace_traceql::Accuracy;
 
-use crate::{MemoryPermit, QueryError};
+use crate::{MemoryPermit, QueryError, RemoteGap};
 
 /// What an answer says if its quantiles come from buckets instead of sketches.
 const APPROXIMATE: &str = "quantiles are within a factor of 1.5, not within 2 %: there are too many series and steps \
@@ -133,7 +133,7 @@ pub struct Warnings {
     /// What may be missing because a file of incidents or answers is damaged. No span is missing.
     pub damaged_records: BTreeSet<String>,
     /// Why spans of the remote source are missing.
-    pub remote: Option<String>,
+    pub remote: Option<RemoteGap>,
     /// Some traces without a root were not followed beyond the time range.
     pub far_traces: bool,
     /// The fragments of a very large trace were not joined.
@@ -169,7 +169,7 @@ pub enum DoubtfulPoints {
 }
 
 impl Warnings {
-    /// Adds the warnings of another answer. Of two limits, or two gaps of the remote source, the first stays.
+    /// Adds the warnings of another answer. The first limit stays, and the worst gap of the remote source.
     pub fn merge(&mut self, other: Self) {
         self.truncated = self.truncated.take().or(other.truncated);
         self.omitted.extend(other.omitted);
@@ -183,7 +183,7 @@ impl Warnings {
         self.split_traces |= other.split_traces;
         self.damaged.extend(other.damaged);
         self.damaged_records.extend(other.damaged_records);
-        self.remote = self.remote.take().or(other.remote);
+        self.remote = self.remote.take().into_iter().chain(other.remote).min_by_key(|gap| gap.cause);
         self.far_traces |= other.far_traces;
         self.unjoined_trace |= other.unjoined_trace;
         self.shard_changed |= other.shard_changed;
@@ -313,8 +313,8 @@ impl Warnings {
             reasons.push(self.damage_message());
         }
         reasons.extend(self.damaged_records.iter().cloned());
-        if let Some(reason) = &self.remote {
-            reasons.push(reason.clone());
+        if let Some(gap) = &self.remote {
+            reasons.push(gap.message.clone());
         }
         if self.far_traces {
             reasons.push(FAR_TRACES.to_owned());
@@ -366,7 +366,7 @@ impl Warnings {
         losses_by_cause.into_iter().map(|(cause, losses)| format!("{}: {cause}", losses.join(", ")))
     }
 
-    fn damage_message(&self) -> String {
+    pub(crate) fn damage_message(&self) -> String {
         let named: Vec<_> = self.damaged.iter().take(NAMED_FILES_MAX).map(ToString::to_string).collect();
         let more = match self.damaged.len() - named.len() {
             0 => String::new(),

@@ -3,7 +3,7 @@
 //! Owns: which tenants it serves, its timeout, and the warning of an answer that lacks its part.
 //! Does not own: adding its part to Vivace's (`federation`).
 //! Guarantee: Tempo learns the query and the tenants, and nothing else of the caller. Whatever fails there is a
-//! warning, never an error of the query.
+//! warning, and only `partial_answers` makes an error of it.
 
 mod call;
 mod connection;
@@ -33,6 +33,7 @@ use vivace_runtime::RefusalLog;
 use self::call::Call;
 use self::connection::{Connection, keeps_tenants_apart};
 pub use self::connection::{HistoryFileError, check_history_files, is_own_history_request};
+pub use self::error::RemoteGap;
 pub(crate) use self::error::{Cause, RemoteError};
 use self::responses::Responses;
 use crate::caller::Deadline;
@@ -112,14 +113,15 @@ impl RemoteSource {
     }
 
     /// The warning for an error. Also counts and logs it.
-    pub(crate) fn warning(&self, error: &RemoteError) -> String {
+    pub(crate) fn warning(&self, error: &RemoteError) -> RemoteGap {
         self.metrics.history_gaps.get_or_create(&GapLabels { cause: error.cause.name() }).inc();
         if error.cause.is_failure() {
             FAILURES.note(StatusCode::BAD_GATEWAY.as_u16(), &error.reason);
         }
 
         let until = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(self.until.0));
-        format!("the answer for times before {until} is incomplete: {}", error.reason)
+        let message = format!("the answer for times before {until} is incomplete: {}", error.reason);
+        RemoteGap { cause: error.cause, message }
     }
 
     /// The tenants that Tempo is asked for.

@@ -183,7 +183,8 @@ impl Engine {
         let mut answer = QueryResult::new(());
         let reaches_into_history = self.asks_remote(caller, range.start);
         if reaches_into_history {
-            answer.warnings.remote = Some("traces that only Tempo has are not in the sample".into());
+            answer.warnings.remote =
+                Some(crate::RemoteGap::partial("traces that only Tempo has are not in the sample"));
         }
 
         let population = Population { coverage, ..Population::new(caller.without_remote(), &query, range)? };

@@ -8,7 +8,7 @@ use axum::http::{Extensions, HeaderMap};
 use parking_lot::Mutex;
 use vivace_endpoint::api::Api;
 use vivace_endpoint::response::headers::{WARNING, printable};
-use vivace_model::{UnixNanos, go_duration};
+use vivace_model::{ErrorKind, UnixNanos, go_duration};
 use vivace_query::{Caller, QueryError, QueryResult};
 use vivace_summaries::Scope;
 
@@ -58,8 +58,23 @@ impl Context {
         Ok(start..end)
     }
 
-    /// The value of an answer; its warnings are noted.
-    pub(super) fn note<T>(&self, answer: QueryResult<T>) -> T {
+    /// The value of an answer; its warnings are noted. Clients show only the warnings of spans, so an answer that
+    /// lacks stored spans is an error.
+    pub(super) fn accept<T>(&self, answer: QueryResult<T>) -> Result<T, QueryError> {
+        self.api.engine.check_partial_answer(&self.caller, &answer.warnings)?;
+        Ok(self.note(answer))
+    }
+
+    /// The same for a list whose time range users cannot choose. If the request is only refused because it reaches
+    /// into the time of the remote source, nobody could do anything about the error.
+    pub(super) fn accept_list<T>(&self, answer: QueryResult<T>) -> Result<T, QueryError> {
+        match self.api.engine.check_partial_answer(&self.caller, &answer.warnings) {
+            Err(error) if error.kind() != ErrorKind::Invalid => Err(error),
+            _ => Ok(self.note(answer)),
+        }
+    }
+
+    fn note<T>(&self, answer: QueryResult<T>) -> T {
         self.warn(answer.warnings.message());
         answer.value
     }

@@ -32,7 +32,7 @@ pub(super) async fn answer(
         })
         .await
     };
-    Ok(context.note(scope.run("monitor", encode).await?))
+    context.accept(scope.run("monitor", encode).await?)
 }
 
 fn write_family<W: Write>(out: &mut W, monitor: Monitor, series: &[Series]) -> io::Result<()> {

@@ -25,7 +25,7 @@ pub(super) async fn services(context: &Context) -> Result<Vec<String>, QueryErro
     let mut found = context.api.engine.tags(&context.caller, request, Reports::none()).await?;
     let too_many = "there are too many services to list all (VIVACE_QUERY_FRONTEND_TAGS_MAX)";
     found.warnings.truncated = found.value.truncated.then(|| too_many.into());
-    let names = context.note(found).values.into_iter().filter_map(|name| match name.value? {
+    let names = context.accept_list(found)?.values.into_iter().filter_map(|name| match name.value? {
         Value::Text(name) => (!name.is_empty()).then_some(name),
         Value::Int(name) => Some(name.to_string()),
         _ => None,
@@ -49,7 +49,7 @@ pub(super) async fn operations(
     let scope = context.scope(context.look_back(context.api.now())).listing();
     let found = scope.run("operations", |scope| operation_names(scope, Pipeline::filter(conditions))).await?;
     let operations =
-        context.note(found).into_iter().filter(|(name, _)| !name.is_empty()).map(|(name, kind)| {
+        context.accept_list(found)?.into_iter().filter(|(name, _)| !name.is_empty()).map(|(name, kind)| {
             // Jaeger UI refuses an empty kind.
             let kind = if kind == Kind::Unspecified { Kind::Internal } else { kind };
             Operation { name, span_kind: kind.name().into() }
@@ -64,7 +64,7 @@ pub(super) async fn dependencies(
     lookback: Option<Duration>,
 ) -> Result<Vec<Dependency>, QueryError> {
     let scope = context.scope(context.metrics_range(end, lookback.unwrap_or(DEPENDENCIES_LOOKBACK))?);
-    let edges = context.note(scope.run("dependencies", service_map::dependencies).await?);
+    let edges = context.accept_list(scope.run("dependencies", service_map::dependencies).await?)?;
     let dependency = |it: Edge| Dependency { parent: it.from, child: it.to, call_count: it.latency.requests };
     Ok(edges.into_iter().map(dependency).collect())
 }

@@ -101,7 +101,7 @@ impl Search {
         let found = context.api.engine.search(&context.caller, request, Reports::none()).await?;
         let is_cut = self.limit > LIMIT_MAX && found.value.len() == LIMIT_MAX as usize;
         context.warn(is_cut.then(|| format!("a search returns only the newest {LIMIT_MAX} traces")));
-        Ok(context.note(found))
+        context.accept(found)
     }
 }
 

@@ -125,7 +125,7 @@ impl StreamingApi {
     {
         let (to, reports) = mpsc::channel(REPORTS_WAITING);
         let tenant = caller.tenant_context();
-        let work = work(Arc::clone(&self.0), caller, Reports::to(to));
+        let work = work(Arc::clone(&self.0), caller.clone(), Reports::to(to));
         let api = Arc::clone(&self.0);
         let messages = Arc::new(messages);
         let cut = {
@@ -141,8 +141,10 @@ impl StreamingApi {
             }
         };
         let cut_answer = cut.clone();
+        let engine = Arc::clone(&self.0.engine);
         let answer = tenant.run(async move {
             let found = work.await?;
+            engine.check_partial_answer(&caller, &found.warnings)?;
             let end = end_with_gaps(&found.warnings);
             Ok((cut_answer(found).await?, end))
         });

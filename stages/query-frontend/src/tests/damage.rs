@@ -12,7 +12,7 @@ use vivace_proto::tempopb::SearchRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 use vivace_query::{Config, DamagedBlocks};
 
-use super::fixture::{Fixture, Options, PARTITIONS, SPANS, TRACE_HEX, home, span, traces};
+use super::fixture::{Fixture, Options, PARTIAL, PARTITIONS, SPANS, TRACE_HEX, home, span, traces};
 
 const HEADER: &str = "x-vivace-damaged-blocks";
 const SEARCHES: [&str; 5] = [
@@ -46,7 +46,7 @@ async fn lose(fixture: &Fixture, block: &BlockMeta) {
 
 #[tokio::test]
 async fn a_grpc_search_names_a_damaged_block_in_its_trailers() {
-    let (fixture, bad) = two_blocks(DamagedBlocks::default()).await;
+    let (fixture, bad) = two_blocks(DamagedBlocks::Partial).await;
     damage(&fixture, &bad).await;
 
     let request = tonic::Request::new(SearchRequest { query: "{}".into(), ..SearchRequest::default() });
@@ -236,10 +236,14 @@ async fn a_damaged_ledger_loses_only_its_partition() {
     assert_eq!(fixture.names().await, ["a"]);
     let trace = fixture.get(&format!("/api/traces/{TRACE_HEX}"), &[]).await;
     assert_eq!(trace.header(HEADER), "", "its partition is not damaged");
-    let search = fixture.get(SEARCHES[0], &[]).await;
+    for search in SEARCHES {
+        let refusal = fixture.get(search, &[]).await;
+        assert!(refusal.status == 500 && refusal.text().contains(path.as_ref()), "{search}: {refusal:?}");
+    }
+    let search = fixture.get(SEARCHES[0], &[PARTIAL]).await;
     assert_eq!((search.status.as_u16(), search.header(HEADER)), (200, path.as_ref()));
     assert_eq!(search.json()["traces"].as_array().unwrap().len(), 1);
-    let series = fixture.get(SEARCHES[2], &[]).await.json();
+    let series = fixture.get(SEARCHES[2], &[PARTIAL]).await.json();
     let message = series["message"].as_str().unwrap();
     assert!(message.contains(path.as_ref()) && message.contains("vivace audit"), "{message}");
     fixture.store.delete(&path).await.unwrap();

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 use vivace_model::Partition;
 use vivace_proto::otlp::trace::Span;
+use vivace_query::DamagedBlocks;
 
 use super::fixture::{Fixture, Options, span, traces};
 use super::long_traces::{BEGIN, id};
@@ -102,7 +103,8 @@ async fn late_spans_and_stored_copies_count_beside_cached_results() {
 
 #[tokio::test]
 async fn a_block_that_only_a_subjob_finds_damaged_is_left_out() {
-    let fixture = with_blocks(Options::default(), 2).await;
+    let config = Config { damaged_blocks: DamagedBlocks::Partial, ..Config::default() };
+    let fixture = with_blocks(Options { config, ..Options::default() }, 2).await;
     // The trace ids are cached from now on.
     ask(&fixture, SLOWEST, 0).await;
     let view = fixture.views.current();

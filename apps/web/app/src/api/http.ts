@@ -63,6 +63,8 @@ export function apiHeaders(): Record<string, string> {
   const tenant = param("tenant");
   return {
     ...FROM_PAGE,
+    // The views show the warnings of an answer.
+    "X-Vivace-Partial": "allow",
     ...loginHeaders(),
     ...(tenant ? { "X-Scope-OrgID": encodeURI(tenant).replaceAll("%7C", "|") } : {}),
   };

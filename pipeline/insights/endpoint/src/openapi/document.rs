@@ -16,8 +16,9 @@ pub const PATH: &str = "/api/openapi.json";
 const INTRODUCTION: &str = "Vivace's own routes, and those of Tempo's query API with what Vivace adds to them. \
     Later releases may add fields and values of enums. A field that is \"none\" is null if it is required, and absent \
     otherwise. Strings are plain text, and may come from spans. An answer with status 200 can be partial, and \
-    some say so only in their headers. Credentials are needed only if access control is on; \
-    the role of a security scheme is the verb that they must have.";
+    some say so only in their headers. Tempo's searches, tags, metrics and `/api/traces/{id}` fail if they cannot read \
+    stored spans, unless the request has the header `X-Vivace-Partial: allow`. Credentials are needed only if \
+    access control is on; the role of a security scheme is the verb that they must have.";
 
 const TENANT: Parameter = Parameter::header(
     "X-Scope-OrgID",

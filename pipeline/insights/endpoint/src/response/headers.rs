@@ -95,7 +95,7 @@ pub fn describe_gaps(warnings: &Warnings) -> HeaderMap {
     });
     let headers = [
         (DAMAGED_BLOCKS, printable(&Vec::from_iter(paths).join(","))),
-        (REMOTE_WARNING, remote.as_deref().and_then(printable)),
+        (REMOTE_WARNING, remote.as_ref().and_then(|gap| printable(&gap.message))),
         (WARNING, printable(&warnings.join("; "))),
     ];
     headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()

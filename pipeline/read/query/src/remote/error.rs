@@ -15,8 +15,16 @@ pub(crate) struct RemoteError {
     pub(super) range_max: Option<Duration>,
 }
 
-/// The kinds of errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The warning of an answer that lacks spans of Tempo.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RemoteGap {
+    pub(crate) cause: Cause,
+    /// What the caller reads.
+    pub message: String,
+}
+
+/// The kinds of errors, the most severe first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
     /// A mask, a redaction or the separation of tenants would not hold.
     Forbidden,
@@ -28,6 +36,13 @@ pub(crate) enum Cause {
     Failed,
     /// Its answer is used, but is incomplete.
     Partial,
+}
+
+impl RemoteGap {
+    /// A gap that is no failure: the answer is as good as Tempo allows.
+    pub(crate) fn partial(message: &str) -> Self {
+        Self { cause: Cause::Partial, message: message.to_owned() }
+    }
 }
 
 impl RemoteError {

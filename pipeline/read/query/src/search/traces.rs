@@ -92,7 +92,7 @@ impl Engine {
                 range.start = since;
             } else {
                 answer = search.runner.answer(search.top.all_traces());
-                answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await?;
+                answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await;
             }
 
             // A full list of the newest traces does not depend on older spans.

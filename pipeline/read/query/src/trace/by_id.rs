@@ -103,6 +103,7 @@ impl Engine {
                 && let Some(time) = time_of(&found.value.data)
             {
                 self.note_lost_fragments(&caller, &time, &mut found);
+                self.downgrade_remote_gap(time.start, &mut found.warnings);
             }
             Ok(found)
         })

@@ -21,7 +21,11 @@ impl DamagedFile {
         let replay = format!("vivace replay --partition {}", block.partition);
 
         let advice = if block.incarnation == state.incarnation() {
-            format!("`{replay} --from-offset {start} --to-offset {end}` builds it again")
+            format!(
+                "`{replay} --from-offset {start} --to-offset {end}` builds it again; if the log no longer has its \
+                 spans, restore its file, or give it up by adding `--keep-missing --abandon {}`",
+                block.id
+            )
         } else {
             format!(
                 "the topic was recreated or cut since, so it cannot be built again: restore its file, or give it up by `{replay} \

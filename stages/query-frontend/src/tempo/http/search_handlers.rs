@@ -146,7 +146,9 @@ async fn search(
         let mut found = if takes_partial {
             api.engine.search_so_far(&caller, request, reports).await?
         } else {
-            api.engine.search(&caller, request, reports).await?
+            let found = api.engine.search(&caller, request, reports).await?;
+            api.engine.check_partial_answer(&caller, &found.warnings)?;
+            found
         };
 
         // Suggestions would explain a result that is not known yet.
@@ -293,6 +295,8 @@ async fn series(
     let units = request.query.ast().units();
     let mut found =
         api.engine.series(&caller.with_max_age(params.query.max_age?), request, Reports::none()).await?;
+    // The answer has a field for warnings, but Grafana ignores it.
+    api.engine.check_partial_answer(caller, &found.warnings)?;
 
     // Suggestions would explain an absence that a sample cannot show.
     let mut remarks = Remarks::default();
@@ -446,7 +450,10 @@ async fn find_tags(
         range: params.range.at(request.api.now())?,
         limit: params.limit?.unwrap_or(0),
     };
-    lookup.run(&request.api.engine, &request.caller, Reports::none()).await
+
+    let found = lookup.run(&request.api.engine, &request.caller, Reports::none()).await?;
+    request.api.engine.check_partial_answer(&request.caller, &found.warnings)?;
+    Ok(found)
 }
 
 /// The tag in the rest of a path, which is decoded already.

@@ -44,6 +44,8 @@ async fn v1(Path(id): Path<String>, request: ApiRequest, lookup: Lookup) -> Resu
     if found.value.spans == 0 || found.warnings.truncated.is_some() {
         found.warnings.require_complete()?;
     }
+    api.engine.check_partial_answer(&caller, &found.warnings)?;
+
     let description = describe_trace(&api.engine, &found);
     let response = if found.value.spans == 0 {
         vivace_endpoint::error::not_found(trace_not_found())

@@ -17,7 +17,7 @@ use vivace_traceql::VisibleSpans;
 
 use super::{NEW, OLD, Old, UNTIL, filled, path, trace_of};
 use crate::Config;
-use crate::tests::fixture::{Fixture, Options};
+use crate::tests::fixture::{Fixture, Options, PARTIAL};
 
 const GAP: &str = "x-vivace-history-gap";
 
@@ -27,8 +27,9 @@ fn with_version(router: Router) -> Router {
 
 /// The spans that a metrics query counts, and the message of its answer.
 async fn counted(fixture: &Fixture, headers: &[(&str, &str)]) -> (f64, String) {
+    let headers = [headers, &[PARTIAL]].concat();
     let json =
-        fixture.get(&path("/api/metrics/query", "{ } | count_over_time()", 0..6000), headers).await.json();
+        fixture.get(&path("/api/metrics/query", "{ } | count_over_time()", 0..6000), &headers).await.json();
     (
         json["series"][0]["value"].as_f64().unwrap_or(0.0),
         json["message"].as_str().unwrap_or_default().to_owned(),
@@ -38,9 +39,10 @@ async fn counted(fixture: &Fixture, headers: &[(&str, &str)]) -> (f64, String) {
 #[tokio::test]
 async fn without_tempo_answers_have_what_vivace_has_and_say_so() {
     let failing = Old::serve(with_version(Router::new().fallback((StatusCode::BAD_GATEWAY, "<html>")))).await;
-    let garbled =
-        Old::serve(with_version(Router::new().fallback("{\"traces\": 1, \"series\": 1, \"scopes\": 1}")))
-            .await;
+    let garbled = Old::serve(with_version(
+        Router::new().fallback("{\"traces\": 1, \"series\": 1, \"scopes\": 1, \"tagValues\": 1}"),
+    ))
+    .await;
     let large = Old::serve(with_version(Router::new().fallback(" ".repeat(2 << 20)))).await;
     let wrong = Old::serve(Router::new()).await;
     let closed = Config { history_url: "http://127.0.0.1:1".into(), ..wrong.config(UNTIL) };
@@ -65,15 +67,27 @@ async fn without_tempo_answers_have_what_vivace_has_and_say_so() {
             "{message}"
         );
         for route in ["/api/search?limit=500", "/api/v2/search/tags"] {
-            let answer = new.get(&path(route, "{ }", 0..6000), &[]).await;
+            let answer = new.get(&path(route, "{ }", 0..6000), &[PARTIAL]).await;
             assert!(answer.status == 200 && answer.header(GAP).contains(reason), "{route}: {answer:?}");
         }
         let trace = new.get(&format!("/api/v2/traces/{}", trace_of(302)), &[]).await.json();
         assert!(trace["status"] == "PARTIAL" && trace.to_string().contains("step-3"), "{trace}");
-        // These have no place for a note, and would say that there is nothing.
-        for path in [format!("/api/traces/{}", trace_of(0)), path("/api/search", "{ }", 0..1000)] {
+        // These have no place for a note, and would look complete.
+        for path in [
+            format!("/api/traces/{}", trace_of(0)),
+            format!("/api/traces/{}", trace_of(302)),
+            path("/api/search", "{ }", 0..1000),
+            path("/api/search?limit=500", "{ }", 0..6000),
+            path("/api/v2/search/tags", "{ }", 0..6000),
+            path("/api/metrics/query_range", "{ } | rate()", 0..6000),
+            "/jaeger/api/v3/services".to_owned(),
+        ] {
             let answer = new.get(&path, &[]).await;
             assert!(answer.status == 503 && answer.text().contains(reason), "{path}: {answer:?}");
+        }
+        // What is long after the switch does not need Tempo.
+        for path in [format!("/api/traces/{}", trace_of(599)), path("/api/search", "{ }", 5000..6000)] {
+            assert_eq!(new.get(&path, &[]).await.status, 200, "{path}");
         }
         assert_eq!(memory.used(Part::Answers), 0);
     }
@@ -170,7 +184,9 @@ async fn a_mask_holds_for_traces_of_tempo_and_searches_are_not_passed_on() {
     new.router = new.router.clone().layer(Extension(mask));
     let (spans, message) = counted(&new, &[]).await;
     assert!(spans == 59.0 && message.contains("sees some spans only"), "{spans}: {message}");
-    assert!(!new.get(&path("/api/v2/search/tags", "", 0..6000), &[]).await.text().contains("ancient"));
+    assert!(!new.get(&path("/api/v2/search/tags", "", 0..6000), &[PARTIAL]).await.text().contains("ancient"));
+    assert_eq!(new.get(&path("/api/search?limit=500", "{ }", 0..6000), &[]).await.status, 403);
+    assert_eq!(new.get("/jaeger/api/v3/services", &[]).await.status, 200, "nobody chooses its range");
     assert_eq!(new.get(&path("/api/search", "{ }", 0..1000), &[]).await.status, 403);
     assert_eq!(server.requests.lock().len(), 0);
     let trace = new.get(&format!("/api/traces/{}", trace_of(0)), &[]).await.text();
@@ -186,7 +202,10 @@ async fn what_tempo_would_misread_or_cannot_add_is_not_passed_on() {
         ("{ span:endTime > 1 } | rate()", "span:endTime"),
         ("{ } | compare({ status = error })", "compare()"),
     ] {
-        let answer = new.get(&path("/api/metrics/query", query, 0..6000), &[]).await;
+        let path = path("/api/metrics/query", query, 0..6000);
+        assert_eq!(new.get(&path, &[]).await.status, 400, "{query}");
+
+        let answer = new.get(&path, &[PARTIAL]).await;
         assert!(answer.status == 200 && answer.header(GAP).contains(reason), "{query}: {answer:?}");
     }
     assert_eq!(server.requests.lock().len(), 0);

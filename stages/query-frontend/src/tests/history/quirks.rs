@@ -8,7 +8,7 @@ use vivace_testkit::{array_value, attribute};
 use super::stand_in::tempo;
 use super::{ALL, NEW, OLD, Old, UNTIL, answer, filled_with, path, span};
 use crate::Config;
-use crate::tests::fixture::{Fixture, Options};
+use crate::tests::fixture::{Fixture, Options, PARTIAL};
 
 const GAP: &str = "x-vivace-history-gap";
 const INSTANT: &str = "/api/metrics/query";
@@ -155,7 +155,7 @@ async fn what_cannot_be_exact_says_so() {
         ("/api/v2/search/tags", "", "dedicated columns"),
         ("/api/metrics/service-map", "", "no service map"),
     ] {
-        let answer = moved.new.get(&path(route, query, 0..1000), &[]).await;
+        let answer = moved.new.get(&path(route, query, 0..1000), &[PARTIAL]).await;
         assert!(answer.status == 200 && answer.header(GAP).contains(reason), "{query}: {answer:?}");
     }
 }

@@ -181,7 +181,7 @@ async fn searches_are_read_in_the_shapes_of_old_versions() {
 async fn other_labels_give_no_numbers() {
     let server = Old::serve(tempo(9)).await;
     let path = path("/api/metrics/query", "{ } | count_over_time()", 3000..4500);
-    let found = server.successor(UNTIL).await.get(&path, &[]).await.json();
+    let found = server.successor(UNTIL).await.get(&path, &[crate::tests::fixture::PARTIAL]).await.json();
     assert!(
         found["status"] == "PARTIAL" && found.to_string().contains("has the label span.missing"),
         "{found}"

@@ -166,7 +166,7 @@ async fn answers_say_that_a_block_is_damaged() {
         "dependencies",
         "metrics/calls?service=a&lookback=3h",
     ] {
-        let answer = jaeger.0.get(&format!("/jaeger/api/{path}"), &[]).await;
+        let answer = jaeger.0.get(&format!("/jaeger/api/{path}"), &[PARTIAL]).await;
         assert!(
             answer.status == 200 && answer.header("x-vivace-warning").contains(bad.path().as_ref()),
             "{path}: {answer:?}"
