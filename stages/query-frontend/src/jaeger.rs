@@ -13,6 +13,7 @@ mod inputs;
 mod messages;
 mod monitor;
 mod services;
+mod strict_otlp;
 mod trace_json;
 mod traces;
 mod ui;

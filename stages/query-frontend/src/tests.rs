@@ -26,6 +26,8 @@ mod older_queriers;
 mod openapi;
 mod outline_times;
 mod outlines;
+mod partial_answers;
+mod range_step;
 mod rare_values;
 mod requests;
 mod samples;

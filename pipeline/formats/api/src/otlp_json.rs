@@ -133,7 +133,8 @@ fn status<W: Write>(out: &mut W, value: &Status, dialect: Dialect) -> io::Result
 
 fn key_value<W: Write>(out: &mut W, value: &KeyValue) -> io::Result<()> {
     Object::write(out, |object| {
-        object.string("key", &value.key)?;
+        // Jaeger UI requires the key, even if it is empty.
+        string(object.field("key")?, &value.key)?;
         match &value.value {
             Some(value) => any_value(object.field("value")?, value),
             None => Ok(()),

@@ -27,7 +27,7 @@ use vivace_proto::tempopb::{QueryRangeRequest, SearchRequest};
 use vivace_query::PLAIN_ROLES;
 use vivace_testkit::attribute;
 
-use super::fixture::{Fixture, Options, PARTITIONS, traces};
+use super::fixture::{Fixture, Options, PARTIAL, PARTITIONS, traces};
 use crate::Config;
 
 const S: u64 = 1_000_000_000;
@@ -153,6 +153,15 @@ async fn answer(fixture: &Fixture, path: &str) -> Json {
 }
 
 #[tokio::test]
+async fn a_range_across_the_switch_has_its_step() {
+    let old = filled(OLD, Options::default()).await;
+    let server = Old::serve(old.router.clone()).await;
+    let new = server.successor(UNTIL).await;
+
+    assert_eq!(super::range_step::step_of(&new, FIRST, FIRST + 6000, Some(60)).await, 60 * S);
+}
+
+#[tokio::test]
 async fn metrics_count_each_span_once_wherever_the_switch_is() {
     let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
     let server = Old::serve(old.router.clone()).await;
@@ -249,7 +258,8 @@ async fn role_fields_reach_tempo_as_kind_status_and_name_and_answers_say_so() {
     assert_eq!(found.json()["traces"].as_array().unwrap().len(), 30);
     assert_eq!(found.header("x-vivace-history-gap"), PLAIN_ROLES);
 
-    let by_callee = new.get(&path("/api/metrics/query", "{ } | rate() by (span:callee)", 0..6000), &[]).await;
+    let by_callee =
+        new.get(&path("/api/metrics/query", "{ } | rate() by (span:callee)", 0..6000), &[PARTIAL]).await;
     assert!(by_callee.header("x-vivace-history-gap").contains("metrics by span:callee"), "{by_callee:?}");
 }
 

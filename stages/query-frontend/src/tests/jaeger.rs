@@ -5,6 +5,7 @@ mod grpc;
 mod model;
 mod monitor;
 mod searches;
+mod strict_otlp;
 mod ui;
 
 use std::time::Duration;
@@ -20,7 +21,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesD
 use vivace_testkit::{array_value, attribute, numbered_span};
 
 pub(super) use self::grpc::{examples as grpc_examples, grpc_request};
-use super::fixture::{Fixture, NOW, Options, PARTITIONS};
+use super::fixture::{Fixture, NOW, Options, PARTIAL, PARTITIONS};
 use crate::Config;
 
 const MS: u64 = 1_000_000;

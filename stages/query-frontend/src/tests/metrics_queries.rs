@@ -232,7 +232,7 @@ async fn times_and_steps_have_defaults_and_limits() {
     let answer = fixture.get("/api/metrics/query_range?q=%7B%7D%7Crate()by(name)", &[]).await;
     assert_eq!(
         answer.text(),
-        r#"{"series":[],"metrics":{"inspectedBytes":"40","completedJobs":4,"totalJobs":4,"inspectedSpans":"400"}}"#
+        r#"{"series":[],"step":"60000000000","metrics":{"inspectedBytes":"40","completedJobs":4,"totalJobs":4,"inspectedSpans":"400"}}"#
     );
     let series = kind(&querier.finds()[0]);
     assert_eq!((series.step, series.exemplars_max), (60 * S, 100));

@@ -15,6 +15,9 @@ use crate::value::{Double, KeyValue, Number, is_default};
 pub struct RangeResponse<List = Vec<RangeSeries>> {
     /// One for each combination of labels.
     pub series: List,
+    /// The length of a step in nanoseconds. With `timeZone`, a day counts as 24 hours.
+    #[serde(skip_serializing_if = "is_default")]
+    pub step: Number<u64>,
     /// What it has read, and what it lacks.
     #[serde(flatten)]
     pub details: MetricsDetails,

@@ -15,7 +15,7 @@ use crate::jaeger::messages::{
     DependenciesResponse, FindTraceSummariesResponse, GetOperationsResponse, GetServicesResponse,
 };
 use crate::jaeger::traces::{Search, Traces, by_id};
-use crate::jaeger::{inputs, services};
+use crate::jaeger::{inputs, services, strict_otlp};
 
 pub(super) async fn services(Request { context, .. }: Request) -> HandlerResult {
     let services = services::services(&context).await?;
@@ -84,8 +84,12 @@ fn search_of(request: &Request) -> Result<Search, QueryError> {
 }
 
 /// The spans of all traces in one list.
-fn traces(Traces { found, spans, permit, .. }: Traces) -> HandlerResult {
+fn traces(Traces { mut found, spans, permit, .. }: Traces) -> HandlerResult {
     Ok(written(spans, permit, move |out| {
+        for (_, trace) in &mut found {
+            strict_otlp::normalise(trace);
+        }
+
         let groups = found.iter().flat_map(|(_, trace)| &trace.resource_spans);
         Object::write(out, |object| {
             Object::write(object.field("result")?, |object| {

@@ -140,6 +140,7 @@ impl WriteJson for tempopb::QueryRangeResponse {
             .map(move |series| range_series(series, margins.next().unwrap_or_default()));
         RangeResponse {
             series: LazyList::new(series),
+            step: Number(self.step),
             details: remarks.details(self.metrics, self.status, self.message),
         }
     }

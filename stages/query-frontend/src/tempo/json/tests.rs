@@ -212,6 +212,7 @@ fn a_range_has_its_margins_estimate_and_units() {
         metrics: None,
         status: PartialStatus::Partial.into(),
         message: "sampled".into(),
+        step: 1_000_000_000,
     };
     let remarks = Remarks {
         only_sampled: true,
@@ -231,7 +232,7 @@ fn a_range_has_its_margins_estimate_and_units() {
         r#""samples":[{"timestampMs":"0","value":0.0,"low":0.0,"high":2.5},"#,
         r#"{"timestampMs":"1000","value":"Infinity","tooFew":true},{"timestampMs":"2000","value":"-Infinity"}],"#,
         r#""exemplars":[{"labels":[],"value":"NaN","timestampMs":"0"}]},{"labels":[],"samples":[]}],"#,
-        r#""metrics":{},"status":"PARTIAL","message":"sampled","#,
+        r#""step":"1000000000","metrics":{},"status":"PARTIAL","message":"sampled","#,
         SUGGESTION,
         r#","onlySampled":true,"estimate":{"oneIn":4,"margin":0.25},"unit":"spans","bucketUnit":"seconds"}"#,
     ];

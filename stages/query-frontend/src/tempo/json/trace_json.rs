@@ -99,7 +99,7 @@ mod tests {
             {"key": "empty array", "value": {"arrayValue": {}}},
             {"key": "map", "value": {"kvlistValue": {"values": [{"key": "k", "value": {"doubleValue": 0.0}}]}}},
             {"key": "none"},
-            {"value": {}},
+            {"key": "", "value": {}},
         ])
     }
 

@@ -47,9 +47,10 @@ fn is_attribute(label: &str) -> bool {
 pub(crate) fn range_response(found: QueryResult<vivace_query::TimeSeries>) -> QueryRangeResponse {
     let (status, message) = status(&found.warnings);
     let timestamps = found.value.timestamps();
+    let step = found.value.grid.step;
     let series =
         found.value.finished.series.into_iter().map(|series| time_series(&timestamps, series)).collect();
-    QueryRangeResponse { series, metrics: Some(search_metrics(&found.totals)), status, message }
+    QueryRangeResponse { series, metrics: Some(search_metrics(&found.totals)), status, message, step }
 }
 
 /// One value of each series.

@@ -31,7 +31,7 @@ pub(crate) fn split_traces(response: SearchResponse) -> Vec<SearchResponse> {
 
 /// Series; clients merge their samples again.
 pub(crate) fn split_range(response: QueryRangeResponse) -> Vec<QueryRangeResponse> {
-    let QueryRangeResponse { series, metrics, mut status, mut message } = response;
+    let QueryRangeResponse { series, metrics, mut status, mut message, step } = response;
     let (chunks, left_out) = chunks(series.into_iter().flat_map(split_series), Message::encoded_len);
     if left_out > 0 {
         add_reason(
@@ -41,7 +41,9 @@ pub(crate) fn split_range(response: QueryRangeResponse) -> Vec<QueryRangeRespons
         );
     }
     let chunks = chunks.into_iter();
-    chunks.map(|series| QueryRangeResponse { series, metrics, status, message: message.clone() }).collect()
+    chunks
+        .map(|series| QueryRangeResponse { series, metrics, status, message: message.clone(), step })
+        .collect()
 }
 
 /// Values of series. Clients show the last message only, so it has all series if they fit. Otherwise it has the first

@@ -52,7 +52,7 @@ impl Subquery {
         let own_call = call.clone();
 
         if let Some(step) = subrange.step {
-            let read = move |RangeResponse { series, details }: RangeResponse| {
+            let read = move |RangeResponse { series, details, .. }: RangeResponse| {
                 let series = series.into_iter().map(|series| subquery.read_range(series, step, &time));
                 by_labels(series, &details, &own_call)
             };
