@@ -56,6 +56,9 @@ const TEMPO: Server =
 /// The media type of most answers.
 pub(super) const JSON: &str = "application/json";
 
+/// Longest query string of a link. The web UI reads a longer one from the fragment, which no server has to accept.
+const LINK_QUERY_BYTES_MAX: usize = 4000;
+
 const TRUNCATED: &str =
     "the answer is partial, as it reached a limit of the server: narrow the query or its time range";
 
@@ -172,7 +175,12 @@ impl Api {
     pub(super) fn page(&self, path: &[&str], parameters: &Parameters) -> Option<Url> {
         let tenant = self.client.tenant.as_ref().map(|tenant| ("tenant", tenant));
         let request = self.client.get_segments(path).query(parameters).query(tenant.as_slice());
-        (!self.json).then(|| without_credentials(request.url().clone()))
+        let mut url = without_credentials(request.url().clone());
+        if let Some(query) = request.url().query().filter(|query| query.len() > LINK_QUERY_BYTES_MAX) {
+            url.set_query(None);
+            url.set_fragment(Some(&format!("?{query}")));
+        }
+        (!self.json).then_some(url)
     }
 
     /// Requests a message in JSON.

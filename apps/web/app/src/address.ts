@@ -25,6 +25,9 @@ export const SCOPE_PARAMETERS = ["environment", "scope", "healthChecks"];
 /** The latest time that the API takes. */
 export const TIME_MAX = 2 ** 32 * 1000;
 
+/** Longest query string that is sent in a URL. Proxies refuse one of 8 KB, and the server one of 64 KB. */
+export const URL_QUERY_LENGTH_MAX = 4000;
+
 /** Where the page is served, with any prefix. The `base` of the document is relative, so it is read once. */
 export const BASE = new URL(".", document.baseURI);
 
@@ -112,10 +115,22 @@ function apply(params: URLSearchParams, changes: Changes): URLSearchParams {
 function urlOf(path: string, params: URLSearchParams): string {
   const named = new URLSearchParams(params);
   if (isEntrance(path, params)) named.set("last", spelled(LAST_DEFAULT));
-  return `${BASE.pathname}${path}${named.size ? `?${named}` : ""}`;
+  const query = named.size ? `?${named}` : "";
+  // The browser does not send a fragment, so a long address can be loaded again.
+  return `${BASE.pathname}${path}${query.length > URL_QUERY_LENGTH_MAX ? "#" : ""}${query}`;
 }
 
-const [place, setPlace] = createSignal(placeOf(withRememberedScope(new URL(location.href))));
+/** The URL of an address, with the parameters of its fragment in its query string. */
+function parsed(address: string): URL {
+  const url = new URL(address, BASE);
+  if (url.hash.startsWith("#?")) {
+    url.search = [url.search.slice(1), url.hash.slice(2)].filter(Boolean).join("&");
+    url.hash = "";
+  }
+  return url;
+}
+
+const [place, setPlace] = createSignal(placeOf(withRememberedScope(parsed(location.href))));
 
 function enter(next: Place, how: "pushState" | "replaceState"): void {
   const isFirst = how === "replaceState" && history.state?.isFirst !== false;
@@ -127,7 +142,7 @@ function enter(next: Place, how: "pushState" | "replaceState"): void {
 document.querySelector("base")?.setAttribute("href", BASE.pathname);
 enter(place(), "replaceState");
 // Going back shows what was shown, not a newer range.
-addEventListener("popstate", ({ state }) => setPlace(placeOf(new URL(location.href), state?.now)));
+addEventListener("popstate", ({ state }) => setPlace(placeOf(parsed(location.href), state?.now)));
 
 /** The path below the base: `search`, `trace/4bf9…`, or empty. */
 export const path = (): string => place().path;
@@ -176,17 +191,17 @@ export function homeHref(tenant = param("tenant")): string {
 
 /** Goes to a URL. A link to exactly the shown times keeps a relative range. */
 export function go(address: string): void {
-  const url = new URL(address, BASE);
+  const url = parsed(address);
   const given = relative(url.searchParams) ? undefined : absolute(url.searchParams);
   if (last() && given?.from === range().from && given.to === range().to) apply(url.searchParams, untilNow());
 
   const next = placeOf(url, isPaused() ? place().now : Date.now());
-  enter(next, url.href === location.href ? "replaceState" : "pushState");
+  enter(next, url.href === parsed(location.href).href ? "replaceState" : "pushState");
 }
 
 /** Goes to a URL in place of this one, to which the back button must not lead again. */
 export function redirect(address: string): void {
-  enter(placeOf(new URL(address, BASE)), "replaceState");
+  enter(placeOf(parsed(address)), "replaceState");
 }
 
 /** Shows another scope, and remembers it for the next visit. */
@@ -213,7 +228,7 @@ export function amend(changes: Changes): void {
 /** Shows a range, or the time of this length that ends now. */
 export function setRange(to: Range | number): void {
   setPaused(false);
-  enter(placeOf(new URL(hrefWith(timeParams(to)), BASE)), "pushState");
+  enter(placeOf(parsed(hrefWith(timeParams(to)))), "pushState");
 }
 
 /** Moves a range that ends now to the present. */

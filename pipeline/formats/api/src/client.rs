@@ -22,6 +22,9 @@ pub const PROTOBUF: &str = "application/protobuf";
 pub const REMOTE_HEADER: &str = "x-vivace-history";
 /// The request header whose value `allow` declares that the client shows the warnings of a partial answer.
 pub const PARTIAL_HEADER: &str = "x-vivace-partial";
+const FORM: &str = "application/x-www-form-urlencoded";
+/// Longest query string that is tried in a URL. The crate `http` takes no URL above 64 KiB.
+const URL_QUERY_BYTES_MAX: usize = 60 << 10;
 /// A body of unknown length is in a buffer that doubles, and the allocator keeps the earlier ones for a while.
 const GROWING_COPIES: usize = 2;
 
@@ -173,18 +176,41 @@ impl Request {
 
     /// Sends the request, and returns a response of any status.
     pub async fn send_unchecked(&self) -> Result<Response, ApiError> {
-        self.exchange(self.client.http.get(self.url.clone()), None).await
+        self.read(None).await
     }
 
     /// As [`Self::send_unchecked`], for an answer in lines that replace each other. `watch` gets the newest line
     /// whenever one has arrived, and the response keeps none before it.
     pub async fn send_watching(&self, watch: Watch<'_>) -> Result<Response, ApiError> {
-        self.exchange(self.client.http.get(self.url.clone()), Some(watch)).await
+        self.read(Some(watch)).await
     }
 
     /// Sends the request as a POST with this body, and returns a response of any status.
     pub async fn post_unchecked(&self, body: Bytes) -> Result<Response, ApiError> {
         self.exchange(self.client.http.post(self.url.clone()).body(body), None).await
+    }
+
+    /// Sends a GET. If its URL is too long for the server or a proxy, it posts the parameters as a form.
+    async fn read(&self, mut watch: Option<Watch<'_>>) -> Result<Response, ApiError> {
+        let form = self.url.query().unwrap_or_default();
+        if form.len() <= URL_QUERY_BYTES_MAX {
+            let response =
+                Box::pin(self.exchange(self.client.http.get(self.url.clone()), reborrow(&mut watch))).await?;
+            if !matches!(
+                response.status,
+                StatusCode::URI_TOO_LONG | StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE
+            ) {
+                return Ok(response);
+            }
+        }
+
+        // The form replaces this invalid query. A server that ignores forms refuses it, and does not list all traces.
+        let mut url = self.url.clone();
+        url.set_query(
+            self.url.query_pairs().any(|(name, _)| name == "q").then_some("q=%7Btoo-long-for-a-URL"),
+        );
+        let request = self.client.http.post(url).header("content-type", FORM).body(form.to_owned());
+        Box::pin(self.exchange(request, watch)).await
     }
 
     /// Sends the request, and once more if its login had to be renewed.
@@ -199,11 +225,8 @@ impl Request {
 
         let repetition = request.try_clone();
         let sent = login.headers()?;
-        let first_watch: Option<Watch<'_>> = match &mut watch {
-            Some(watch) => Some(&mut **watch),
-            None => None,
-        };
-        let response = Box::pin(self.exchange_once(request.headers(sent.clone()), first_watch)).await?;
+        let response =
+            Box::pin(self.exchange_once(request.headers(sent.clone()), reborrow(&mut watch))).await?;
 
         if response.status == StatusCode::UNAUTHORIZED
             && let Some(repetition) = repetition
@@ -237,6 +260,13 @@ impl Request {
         };
 
         Ok(Response { path, status, headers, body, millis: sent.elapsed().as_secs_f64() * 1e3 })
+    }
+}
+
+fn reborrow<'a>(watch: &'a mut Option<Watch<'_>>) -> Option<Watch<'a>> {
+    match watch {
+        Some(watch) => Some(&mut **watch),
+        None => None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Reads requests: their caller, parameters and trace ids.
 
+pub(crate) mod form;
 pub mod lookup;
 pub mod max_age;
 pub mod params;
@@ -16,6 +17,7 @@ use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use vivace_query::Caller;
 
+use self::form::Form;
 use self::params::Params;
 use self::typed::ParameterSet;
 use crate::api::Api;
@@ -28,7 +30,7 @@ pub struct ApiRequest {
     pub api: Arc<Api>,
     /// Its tenants and its mask.
     pub caller: Caller,
-    /// The query string of its URL. Handlers get their parameters as a [`ParameterSet`].
+    /// Those of its URL and its form. Handlers get their parameters as a [`ParameterSet`].
     pub params: Params,
     /// Its headers.
     pub headers: HeaderMap,
@@ -46,7 +48,11 @@ impl FromRequestParts<Arc<Api>> for ApiRequest {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ApiError> {
-        let (caller, params) = (api.caller(&parts.headers, &parts.extensions)?, Params::of(&parts.uri)?);
+        let caller = api.caller(&parts.headers, &parts.extensions)?;
+        let mut params = Params::of(&parts.uri)?;
+        if let Some(Form(form)) = parts.extensions.get() {
+            params = params.with_form(form);
+        }
         Ok(Self { api: Arc::clone(api), caller, params, headers: parts.headers.clone() })
     }
 }

@@ -98,7 +98,8 @@ pub fn operations() -> Vec<Operation> {
         .collect()
 }
 
-/// All routes, below the configured prefix. All but writes, the diff and the trace file accept GET only (405).
+/// All routes, below the configured prefix. All but writes, the diff and the trace file only accept GET, or its
+/// parameters as a form (405).
 pub(crate) fn routes(api: &Arc<Api>) -> Routes {
     let routes = table().into_iter().map(|endpoint| (endpoint.path, endpoint.handler)).collect();
 

@@ -1,7 +1,7 @@
 // Requests to the API: their URL, who sends them, and their errors.
 
 import { createSignal } from "solid-js";
-import { BASE, param, type Range } from "../address";
+import { BASE, param, type Range, URL_QUERY_LENGTH_MAX } from "../address";
 import { fetchWithDeadline } from "./connection";
 import { ApiError, errorOf, FROM_PAGE } from "./errors";
 import { loginHeaders, renew, sealedLogin } from "./login";
@@ -43,7 +43,7 @@ export function during(range: Range): { start: string; end: string } {
   return { start: `${Math.floor(range.from)}000000`, end: `${Math.ceil(range.to)}000000` };
 }
 
-function apiUrl(route: Route, params: object): string {
+function apiUrl(route: Route, params: object): URL {
   const query = new Map(Object.entries(params));
   const path = route.replace(/\{(\w+)\}/g, (_, name) => {
     const segment = encodeURIComponent(query.get(name));
@@ -56,7 +56,7 @@ function apiUrl(route: Route, params: object): string {
   for (const [name, value] of query) {
     for (const item of [value ?? []].flat()) url.searchParams.append(name, String(item));
   }
-  return url.href;
+  return url;
 }
 
 export function apiHeaders(): Record<string, string> {
@@ -80,8 +80,13 @@ export async function request<R extends Route>(
 ): Promise<Response> {
   const send = (): Promise<Response> => {
     const headers = { ...apiHeaders(), Accept: accept ?? "application/json" };
-    const method = body ? "POST" : "GET";
-    return fetchWithDeadline(apiUrl(route, params), { method, headers, signal, body });
+    const url = apiUrl(route, params);
+    if (!body && url.search.length > URL_QUERY_LENGTH_MAX) {
+      const form = new URLSearchParams(url.search);
+      url.search = "";
+      return fetchWithDeadline(url.href, { method: "POST", headers, signal, body: form });
+    }
+    return fetchWithDeadline(url.href, { method: body ? "POST" : "GET", headers, signal, body });
   };
 
   const used = sealedLogin();

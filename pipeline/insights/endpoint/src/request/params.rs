@@ -1,6 +1,7 @@
 //! The query string of a request, and the parsers of its values.
 //! Does not own: which parameters a route has (`typed`).
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use axum::extract::Query;
@@ -27,6 +28,15 @@ impl Params {
         let Query(pairs) = Query::try_from_uri(uri)
             .map_err(|error| QueryError::Invalid(format!("query parameters cannot be read: {error}")))?;
         Ok(Self(pairs))
+    }
+
+    /// Adds the parameters of a form. They replace those of the same name.
+    pub(crate) fn with_form(mut self, form: &[u8]) -> Self {
+        let pairs: Vec<_> = form_urlencoded::parse(form).into_owned().collect();
+        let names: HashSet<_> = pairs.iter().map(|(name, _)| name).collect();
+        self.0.retain(|(name, _)| !names.contains(name));
+        self.0.extend(pairs);
+        self
     }
 
     /// The same parameters, but for those of that name.

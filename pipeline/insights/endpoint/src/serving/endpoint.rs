@@ -14,6 +14,7 @@ use crate::api::Api;
 use crate::error::ApiError;
 use crate::openapi::{Content, Operation};
 use crate::request::ApiRequest;
+use crate::request::form::with_forms;
 use crate::request::typed::ParameterSet;
 use crate::response::reply::Reply;
 
@@ -65,12 +66,12 @@ impl Endpoint {
         let handler = move |extracted: E, request: ApiRequest| {
             request.pass_to(|request, params| handler(extracted, request, params))
         };
-        Self::new(Operation { query: P::declared, ..operation }, get(handler))
+        Self::new(Operation { query: P::declared, ..operation }, with_forms(get(handler)))
     }
 
     /// Not generic, so that axum's service and extractor are compiled once for all routes.
     fn boxed(operation: Operation, handler: BoxedHandler) -> Self {
-        Self::new(operation, get(move |request: ApiRequest| handler(request)))
+        Self::new(operation, with_forms(get(move |request: ApiRequest| handler(request))))
     }
 
     /// A route with any handler. Its operation must name its parameters and its response.
