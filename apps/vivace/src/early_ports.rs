@@ -6,10 +6,9 @@ use axum::Router;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::routing::get;
-use tokio::net::TcpListener;
 use tracing::info;
 use vivace_access::Port;
-use vivace_runtime::{AdminState, Supervisor, admin_router, health_router};
+use vivace_runtime::{AdminState, Listener, Supervisor, admin_router, health_router};
 
 use crate::servers::{Ports, listen, serve};
 use crate::settings::ProcessConfig;
@@ -20,9 +19,9 @@ use crate::start::LateRoutes;
 #[derive(Debug)]
 pub(crate) struct EarlyPorts {
     /// For clients, probes and Prometheus.
-    pub(crate) http: TcpListener,
+    pub(crate) http: Listener,
     /// The admin port.
-    pub(crate) admin: TcpListener,
+    pub(crate) admin: Listener,
     admin_port: u16,
 }
 
@@ -35,9 +34,9 @@ pub(crate) struct StageRoutes {
 
 impl EarlyPorts {
     /// Opens them.
-    pub(crate) async fn open(config: &ProcessConfig) -> Result<Self> {
-        let http = listen(config.http_listen, "VIVACE_HTTP_LISTEN").await?;
-        let admin = listen(config.admin_listen, "VIVACE_ADMIN_LISTEN").await?;
+    pub(crate) fn open(config: &ProcessConfig) -> Result<Self> {
+        let http = listen(config.http_listen, "VIVACE_HTTP_LISTEN")?;
+        let admin = listen(config.admin_listen, "VIVACE_ADMIN_LISTEN")?;
         info!("settings in use, for operators: {}/status/config", admin.local_addr()?);
         Ok(Self { http, admin_port: admin.local_addr()?.port(), admin })
     }

@@ -19,6 +19,7 @@ mod overrides;
 mod own_traces;
 #[cfg(test)]
 mod pages;
+mod port_memory;
 mod probe;
 mod process;
 mod servers;

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use tracing::info;
 use vivace_memory::{AllocatorStats, Claim, Demand, Governor, Limit, Part, Shares};
 use vivace_model::ByteSize;
-use vivace_runtime::{BufferMemory, Reservation};
 
 use crate::settings::Settings;
 use crate::stages::StageSpec;
@@ -28,26 +27,6 @@ const VALUES: Demand =
 /// Connections take what is not set aside for others.
 const CONNECTIONS: Demand =
     Demand { part: Part::Connections, bytes: u64::MAX, setting: "VIVACE_MEMORY_LIMIT", claim: Claim::Spare };
-/// They always get one N-th of the limit, so that queries cannot keep senders out. That is a quarter of what the budget
-/// leaves to the allocator.
-const CONNECTIONS_CERTAIN_ONE_IN: u64 = 32;
-
-/// Counts the buffers of all ports.
-#[derive(Debug)]
-pub(crate) struct PortMemory(pub(crate) Arc<Governor>);
-
-impl BufferMemory for PortMemory {
-    fn reserve(&self, bytes: usize) -> Option<Reservation> {
-        let certain = ByteSize(self.0.shares().limit().bytes.0 / CONNECTIONS_CERTAIN_ONE_IN).as_usize();
-        let mut permit = self.0.empty(Part::Connections);
-        if self.0.used(Part::Connections) + bytes <= certain {
-            permit.force_resize(bytes);
-        } else {
-            permit.grow(bytes).ok()?;
-        }
-        Some(Box::new(permit))
-    }
-}
 
 /// The governor of a process that runs these stages, and the settings that fit into its limit.
 pub(crate) fn share_out(mut settings: Settings, stages: &[&StageSpec]) -> (Settings, Arc<Governor>) {

@@ -10,14 +10,13 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::Args;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_cli::{Certificates, ENDPOINT_VARIABLE, PartlyDone};
 use vivace_model::SystemClock;
 use vivace_probe::{Config, Metrics, Probe, ProbeTally};
 use vivace_runtime::{
-    AdminState, ConnectionMetrics, Readiness, Server, ServerOptions, health_router, new_registry,
+    AdminState, ConnectionMetrics, Listener, Readiness, Server, ServerOptions, health_router, new_registry,
     shutdown_signal,
 };
 
@@ -85,8 +84,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let metrics = Metrics::new(&mut registry.lock());
     let probe = Probe::new(config, Arc::new(SystemClock), metrics)?;
     let listener = match arguments.listen {
-        Some(address) => servers::listen(address, "--listen").await?,
-        None => listen_preferring(LISTEN_DEFAULT).await?,
+        Some(address) => servers::listen(address, "--listen")?,
+        None => listen_preferring(LISTEN_DEFAULT)?,
     };
     let address = listener.local_addr()?;
     let [otlp, api] = [otlp, api].map(|url| url.origin().ascii_serialization());
@@ -121,12 +120,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 }
 
 /// Opens this port, or else a free one: metrics that nobody has asked for must not prevent a run.
-async fn listen_preferring(address: SocketAddr) -> Result<TcpListener> {
-    match TcpListener::bind(address).await {
+fn listen_preferring(address: SocketAddr) -> Result<Listener> {
+    match Listener::bind(address) {
         Ok(listener) => Ok(listener),
         Err(error) => {
             warn!(%address, %error, "cannot serve metrics there, taking a free port");
-            servers::listen(SocketAddr::new(address.ip(), 0), "--listen").await
+            servers::listen(SocketAddr::new(address.ip(), 0), "--listen")
         }
     }
 }
@@ -183,8 +182,8 @@ mod tests {
 
     #[tokio::test]
     async fn metrics_are_on_loopback_and_avoid_a_port_in_use() {
-        let taken = TcpListener::bind((LISTEN_DEFAULT.ip(), 0)).await.unwrap();
-        let listener = listen_preferring(taken.local_addr().unwrap()).await.unwrap();
+        let taken = Listener::bind((LISTEN_DEFAULT.ip(), 0).into()).unwrap();
+        let listener = listen_preferring(taken.local_addr().unwrap()).unwrap();
         assert!(listener.local_addr().unwrap().ip().is_loopback());
     }
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use axum::http::StatusCode;
-use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tracing::{info, warn};
 use vivace_access::{Access, Port};
@@ -19,9 +18,9 @@ use vivace_model::SystemClock;
 use vivace_proto::owners::LOCAL_ADDRESS;
 use vivace_query_frontend::web_pages;
 use vivace_runtime::{
-    AdminState, ConnectionMetrics, Dependency, FailPoint, GrpcClient, LogWriter, OwnTraces, Readiness,
-    Server, ServerOptions, SharedRegistry, Supervisor, Tls, arm_fail_points, connections_per_listener,
-    new_registry, shutdown_signal, traced,
+    AdminState, ConnectionMetrics, Dependency, FailPoint, GrpcClient, Listener, LogWriter, OwnTraces,
+    Readiness, Server, ServerOptions, SharedRegistry, Supervisor, Tls, arm_fail_points, new_registry,
+    shutdown_signal, traced,
 };
 use vivace_storage::STORE_READ;
 
@@ -37,7 +36,7 @@ use crate::status::{monitor, receivers};
 use crate::store_check::open_stores;
 use crate::version::BUILD;
 use crate::wrong_port::WrongPort;
-use crate::{access, demo, disk, memory, servers, start, start_checks, tempo_leftovers};
+use crate::{access, demo, disk, memory, port_memory, servers, start, start_checks, tempo_leftovers};
 
 /// Arguments of a process.
 #[derive(Debug)]
@@ -69,8 +68,8 @@ impl Process {
         send_own_traces(own_traces, &readiness, &registry, &mut supervisor);
         monitor_metrics(&readiness, &registry, &mut supervisor);
         // Open the ports first: if one is in use, the start should fail before anything else happens.
-        let early = EarlyPorts::open(&settings.process).await?;
-        let grpc = listen_grpc(&settings, stages).await?;
+        let early = EarlyPorts::open(&settings.process)?;
+        let grpc = listen_grpc(&settings, stages)?;
         preflight(&settings, stages).await?;
         let (ports, client) =
             secure(&settings, stages, &readiness, &registry, &memory, &mut supervisor).await?;
@@ -174,7 +173,7 @@ async fn secure(
     let access = open_access(settings, readiness).await?;
     access.report_provider_to(readiness, &mut registry.lock());
     let client = GrpcClient::new(tls.clone()).with_token(settings.access.internal_token.reveal())?;
-    let ports = common(settings, stages, &tls, &access, registry, memory);
+    let ports = common(settings, &tls, &access, registry, memory);
 
     // Until all ports are closed: requests wait for the keys of tokens that it reads.
     supervisor.spawn_ordered(Phase::Report as u8, "access", |shutdown| access.follow(shutdown));
@@ -232,7 +231,6 @@ async fn open_access(settings: &Settings, readiness: &Readiness) -> Result<Acces
 /// What all ports have in common.
 fn common(
     settings: &Settings,
-    stages: Stages,
     tls: &Tls,
     access: &Access,
     registry: &SharedRegistry,
@@ -241,15 +239,12 @@ fn common(
     let mut registry = registry.lock();
     tls.register(&mut registry);
     access.register(&mut registry);
-    let connections_max = connections_per_listener(listeners(settings, stages));
     let hosts = settings.allowed_hosts();
-    let memory = Arc::new(memory::PortMemory(Arc::clone(memory)));
     let refusals = SenderRefusals::default();
     Ports {
         metrics: ConnectionMetrics::new(&mut registry),
         options: ServerOptions {
-            connections_max,
-            memory,
+            pool: port_memory::connection_pool(memory),
             hosts,
             tls: tls.clone(),
             // The distributor replaces it on its own ports.
@@ -262,18 +257,12 @@ fn common(
     }
 }
 
-/// The number of ports.
-fn listeners(settings: &Settings, stages: Stages) -> usize {
-    let own_ports: usize = stages.iter().map(|stage| (stage.own_ports)(settings)).sum();
-    2 + usize::from(stages.iter().any(|stage| stage.serves_grpc)) + own_ports
-}
-
 /// Opens the gRPC port, if a stage needs it.
-async fn listen_grpc(settings: &Settings, stages: Stages) -> Result<Option<TcpListener>> {
+fn listen_grpc(settings: &Settings, stages: Stages) -> Result<Option<Listener>> {
     if !stages.iter().any(|stage| stage.serves_grpc) {
         return Ok(None);
     }
-    Ok(Some(servers::listen(settings.process.grpc_listen, "VIVACE_GRPC_LISTEN").await?))
+    Ok(Some(servers::listen(settings.process.grpc_listen, "VIVACE_GRPC_LISTEN")?))
 }
 
 /// Metrics of the process as a whole.
@@ -342,7 +331,7 @@ async fn share_claims(wiring: &mut Wiring) {
 async fn serve_offers(
     wiring: Wiring,
     http: SocketAddr,
-    grpc: Option<TcpListener>,
+    grpc: Option<Listener>,
     demo: Option<LogWriter>,
     routes: &StageRoutes,
 ) -> Supervisor {

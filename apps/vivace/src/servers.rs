@@ -5,18 +5,17 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use axum::Router;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 use vivace_access::{Access, Port};
 use vivace_distributor::SenderRefusals;
-use vivace_runtime::{ConnectionMetrics, Server, ServerOptions, WebPages, traced};
+use vivace_runtime::{ConnectionMetrics, Listener, Server, ServerOptions, WebPages, traced};
 
 /// What all ports of the process have in common, those of its stages included.
 #[derive(Clone, Debug)]
 pub(crate) struct Ports {
     pub(crate) metrics: ConnectionMetrics,
-    /// The certificates, and the limit of connections that follows from the descriptors of the process.
+    /// The certificates, and the pool of connections.
     pub(crate) options: ServerOptions,
     pub(crate) access: Access,
     /// The web pages that may use the query API.
@@ -34,8 +33,8 @@ impl Ports {
 }
 
 /// Opens a port.
-pub(crate) async fn listen(address: SocketAddr, variable: &str) -> Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| format!("failed to listen on {address} ({variable})"))
+pub(crate) fn listen(address: SocketAddr, variable: &str) -> Result<Listener> {
+    Listener::bind(address).with_context(|| format!("failed to listen on {address} ({variable})"))
 }
 
 /// The routes of the gRPC port: these services, and the health service.

@@ -327,7 +327,7 @@ impl ProcessConfig {
     /// Options for connections to the ports that are no stage's own; `common` has those of all ports.
     pub(crate) fn server(&self, common: ServerOptions) -> ServerOptions {
         ServerOptions {
-            connections_max: self.connections_max.min(common.connections_max),
+            connections_max: self.connections_max,
             connections_per_address_max: self.connections_per_address_max,
             // What remains of the grace period after the stages have finished.
             grace: self.shutdown_grace,

@@ -59,8 +59,6 @@ pub(crate) struct StageSpec {
     pub(crate) phase: Phase,
     /// Which runtime its tasks have.
     pub(crate) runs_on: RunsOn,
-    /// How many ports it opens by itself that take connections.
-    pub(crate) own_ports: fn(&Settings) -> usize,
     /// Whether it answers requests on the gRPC port of the process.
     pub(crate) serves_grpc: bool,
     /// Whether it reads spans from the log, for which readers need memory.

@@ -9,14 +9,13 @@ use anyhow::Result;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tower::ServiceExt;
 use vivace_disk::Room;
 use vivace_log::{KafkaLog, SharedLog};
 use vivace_runtime::{
-    ConnectionMetrics, Dependency, Readiness, ReadinessCheck, Server, ServerOptions, SharedRegistry,
-    Supervisor, log_routes, route_paths,
+    ConnectionMetrics, Dependency, Listener, Readiness, ReadinessCheck, Server, ServerOptions,
+    SharedRegistry, Supervisor, log_routes, route_paths,
 };
 
 use crate::kafka_tokens;
@@ -42,7 +41,7 @@ impl LateRoutes {
     /// set.
     pub(crate) fn server(
         &self,
-        listener: TcpListener,
+        listener: Listener,
         first: Router,
         options: ServerOptions,
         metrics: ConnectionMetrics,

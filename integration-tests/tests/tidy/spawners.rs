@@ -8,7 +8,7 @@ use crate::sources::File;
 const SPAWNERS: &[(&str, &str)] = &[
     ("pipeline/store/ledger/src/races.rs", "a test: the racing writers"),
     ("pipeline/store/log/src/group_workers.rs", "one for each partition that a stage has"),
-    ("pipeline/base/runtime/src/server/connections.rs", "one for each connection"),
+    ("pipeline/base/runtime/src/server.rs", "one for each connection"),
     ("pipeline/base/runtime/src/supervisor.rs", "all tasks of the process"),
     ("stages/distributor/src/lib.rs", "one for each port and each external topic"),
     ("stages/ingester/src/testing.rs", "a test: the ingester that is tested"),

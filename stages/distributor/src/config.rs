@@ -73,7 +73,7 @@ settings! {
         retry_delay: Duration = Duration::from_secs(5),
         /// Delay before changed overrides for sharding are applied, so that all query-frontends know them first.
         overrides_settle: Duration = Duration::from_mins(2),
-        /// Close connections gracefully at this age (±10%), so that senders discover new distributors.
+        /// Ask senders to reconnect at this age of their connection (±10%), so that they discover new distributors.
         connection_age_max: Duration = Duration::from_mins(5),
         /// Interval of keepalive pings on idle HTTP/2 connections.
         keepalive_interval: Duration = Duration::from_secs(30),
@@ -81,15 +81,15 @@ settings! {
         keepalive_timeout: Duration = Duration::from_secs(20),
         /// How long to accept connections after reporting "not serving" to load balancers.
         shutdown_delay: Duration = Duration::ZERO,
-        /// Time for running requests to finish when their connection is closed.
+        /// Time for running requests to finish at shutdown.
         shutdown_grace: Duration = Duration::from_secs(20),
     }
 }
 
 /// Flow-control window of an HTTP/2 connection: larger than most requests.
 const HTTP2_WINDOW: u32 = 1 << 20;
-/// Largest HTTP/2 frame for senders. Most requests fit into one, which avoids copying: frames of the default 16 KiB
-/// must be joined. Below the window of a connection (1 MiB), so that no sender can use more memory.
+/// Largest HTTP/2 frame for the first senders of a port. Most requests fit into one, which avoids copying: frames of the
+/// default 16 KiB must be joined. Below the window of a connection (1 MiB), so that no sender can use more memory.
 const HTTP2_FRAME_MAX: u32 = 256 * 1024;
 /// Memory of a usual request as a multiple of its size: compressed data, the decoder's window and plain data at the
 /// same time, then plain data, plan and records.
@@ -161,12 +161,6 @@ impl Config {
         }
     }
 
-    /// How many ports take connections, at most.
-    #[must_use]
-    pub fn listeners(&self, auto: AutoPorts) -> usize {
-        self.ports(auto).filter(|(receiver, _)| !receiver.is_udp()).count()
-    }
-
     /// The ports that are not off.
     pub(crate) fn ports(&self, auto: AutoPorts) -> impl Iterator<Item = (Receiver, Listen)> {
         let all = [
@@ -213,7 +207,7 @@ impl Config {
     /// Options of the connections; `process` has those of all ports of the process.
     pub(crate) fn server(&self, process: ServerOptions) -> ServerOptions {
         ServerOptions {
-            connections_max: self.connections_max.min(process.connections_max),
+            connections_max: self.connections_max,
             connections_per_address_max: self.connections_per_address_max,
             age_max: Some(self.connection_age_max),
             grace: self.shutdown_grace,

@@ -101,7 +101,7 @@ impl Distributor {
     }
 
     /// Sets the metrics of connections, and what these ports have in common with others of the process: encryption, the
-    /// guard, and the limit of connections that follows from the descriptors.
+    /// guard, and the pool of connections.
     #[must_use]
     pub fn connections(mut self, metrics: ConnectionMetrics, process: ServerOptions) -> Self {
         self.connections = metrics;
@@ -216,7 +216,7 @@ impl Distributor {
         if let Some(topic) = &layout_topic {
             Box::pin(inherit_layouts(&intake, topic)).await;
         }
-        let ports = ports::open(&intake.config, auto).await?;
+        let ports = ports::open(&intake.config, auto)?;
         let largest = intake.config.largest_request();
         if largest < intake.config.request_bytes_max {
             info!(
@@ -345,11 +345,11 @@ impl BoundDistributor {
                     );
                     servers.spawn(server.run(stop.clone()));
                 }
-                Socket::Udp(socket) => {
+                Socket::Udp(sockets) => {
                     let is_compact = receiver == Receiver::JaegerCompact;
                     let format =
                         if is_compact { Foreign::JaegerAgentCompact } else { Foreign::JaegerAgentBinary };
-                    servers.spawn(UdpPort::new(intake, socket, Format::Foreign(format)).run(stop.clone()));
+                    servers.spawn(UdpPort::new(intake, sockets, Format::Foreign(format)).run(stop.clone()));
                 }
             }
         }

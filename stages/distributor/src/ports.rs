@@ -4,8 +4,9 @@
 use std::io;
 use std::net::SocketAddr;
 
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::net::UdpSocket;
 use tracing::{debug, warn};
+use vivace_runtime::{Listener, bind_udp};
 
 use crate::config::Config;
 use crate::error::DistributorError;
@@ -21,31 +22,31 @@ pub(crate) struct Port {
 
 #[derive(Debug)]
 pub(crate) enum Socket {
-    Tcp(TcpListener),
-    Udp(UdpSocket),
+    Tcp(Listener),
+    Udp(Vec<UdpSocket>),
 }
 
 /// Opens and closes the ports that settings name, so that a start can fail before it has changed anything.
 ///
 /// # Errors
 /// [`DistributorError::Listen`].
-pub async fn try_ports(config: &Config) -> Result<(), DistributorError> {
-    open_configured(config).await.map(drop)
+pub fn try_ports(config: &Config) -> Result<(), DistributorError> {
+    open_configured(config).map(drop)
 }
 
-async fn open_configured(config: &Config) -> Result<Vec<Port>, DistributorError> {
+fn open_configured(config: &Config) -> Result<Vec<Port>, DistributorError> {
     let mut ports = Vec::new();
     for (receiver, listen) in config.ports(AutoPorts::None) {
         let Listen::At(address) = listen else { continue };
         let failed = |source| DistributorError::Listen { address, setting: receiver.setting(), source };
-        ports.push(bind(receiver, address).await.map_err(failed)?);
+        ports.push(bind(receiver, address).map_err(failed)?);
     }
     Ok(ports)
 }
 
 /// Opens the configured ports first, so that a port of `auto` cannot take one of their addresses.
-pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, DistributorError> {
-    let mut ports = open_configured(config).await?;
+pub(crate) fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, DistributorError> {
+    let mut ports = open_configured(config)?;
     let mut closed = Vec::new();
     for (receiver, _) in config.ports(auto).filter(|(_, listen)| *listen == Listen::Auto) {
         let mut address = config.http_listen;
@@ -53,7 +54,7 @@ pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, 
         if address.port() != 0 {
             address.set_port(receiver.standard_port());
         }
-        match bind(receiver, address).await {
+        match bind(receiver, address) {
             Ok(port) => ports.push(port),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 closed.push(format!("{} is in use ({})", address.port(), receiver.setting()));
@@ -67,12 +68,12 @@ pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, 
     Ok(ports)
 }
 
-async fn bind(receiver: Receiver, address: SocketAddr) -> io::Result<Port> {
+fn bind(receiver: Receiver, address: SocketAddr) -> io::Result<Port> {
     let (address, socket) = if receiver.is_udp() {
-        let socket = UdpSocket::bind(address).await?;
-        (socket.local_addr()?, Socket::Udp(socket))
+        let sockets = bind_udp(address)?;
+        (sockets[0].local_addr()?, Socket::Udp(sockets))
     } else {
-        let listener = TcpListener::bind(address).await?;
+        let listener = Listener::bind(address)?;
         (listener.local_addr()?, Socket::Tcp(listener))
     };
     debug!(receiver = receiver.name(), %address, "distributor listens");

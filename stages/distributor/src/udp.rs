@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::join_all;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
@@ -42,38 +43,41 @@ const DRAIN_PAUSE: Duration = Duration::from_millis(1);
 #[derive(Debug)]
 pub(crate) struct UdpPort {
     intake: Arc<Intake>,
-    socket: UdpSocket,
+    sockets: Vec<UdpSocket>,
     format: Format,
     /// None while multi-tenancy is off.
     tenant: Option<TenantId>,
 }
 
 impl UdpPort {
-    pub(crate) fn new(intake: Arc<Intake>, socket: UdpSocket, format: Format) -> Self {
-        kernel::enlarge_buffer(&socket);
+    pub(crate) fn new(intake: Arc<Intake>, sockets: Vec<UdpSocket>, format: Format) -> Self {
+        sockets.iter().for_each(kernel::enlarge_buffer);
         let tenant = intake.config.jaeger_udp_tenant.clone().unwrap_or_default();
         let tenant = intake.multitenancy_enabled.then_some(tenant);
-        Self { intake, socket, format, tenant }
+        Self { intake, sockets, format, tenant }
     }
 
     /// Serves until `stop`, then stores what has arrived, within the grace period.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let (queue, queued) = mpsc::channel(QUEUE_PACKETS_MAX);
-        let work = async { tokio::join!(self.receive(queue, &stop), self.store(queued)) };
+        let receivers =
+            join_all(self.sockets.iter().map(|socket| self.receive(socket, queue.clone(), &stop)));
+        drop(queue);
+        let work = async { tokio::join!(receivers, self.store(queued)) };
         let grace = async {
             stop.cancelled().await;
             sleep(self.intake.config.shutdown_grace).await;
         };
         tokio::select! {
             biased;
-            ((), ()) = work => {}
+            (_, ()) = work => {}
             () = grace => warn!("UDP packets are dropped: the log has not taken them within the grace period"),
         }
     }
 
-    async fn receive(&self, queue: mpsc::Sender<Checked>, stop: &CancellationToken) {
+    async fn receive(&self, socket: &UdpSocket, queue: mpsc::Sender<Checked>, stop: &CancellationToken) {
         let mut packet = vec![0; PACKET_BYTES_MAX];
-        let (mut kernel, mut has_received) = (KernelDrops::of(&self.socket), false);
+        let (mut kernel, mut has_received) = (KernelDrops::of(socket), false);
         let mut ask_kernel = interval(ASK_KERNEL_EVERY);
         ask_kernel.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut bytes = 0;
@@ -85,7 +89,7 @@ impl UdpPort {
                     let advice = "the receive buffer of the socket was full; raise net.core.rmem_max";
                     self.dropped("receive_buffer", kernel.new_drops().await, &advice);
                 },
-                received = self.socket.recv(&mut packet) => match received {
+                received = socket.recv(&mut packet) => match received {
                     Ok(length) => {
                         self.enqueue(&packet[..length], &queue).await;
                         (has_received, bytes) = (true, bytes + length);
@@ -103,7 +107,7 @@ impl UdpPort {
             }
         }
         for _ in 0..QUEUE_PACKETS_MAX {
-            let Ok(Ok(length)) = timeout(DRAIN_PAUSE, self.socket.recv(&mut packet)).await else { break };
+            let Ok(Ok(length)) = timeout(DRAIN_PAUSE, socket.recv(&mut packet)).await else { break };
             self.enqueue(&packet[..length], &queue).await;
         }
     }

@@ -32,7 +32,6 @@ pub(crate) static COMPACTOR: StageSpec = StageSpec {
     task: "merges blocks and deletes expired data",
     phase: Phase::Store,
     runs_on: RunsOn::Queries,
-    own_ports: |_| 0,
     serves_grpc: false,
     reads_spans: false,
     needs_store: true,

@@ -28,7 +28,6 @@ pub(super) static DISTRIBUTOR: StageSpec = StageSpec {
     task: "receives spans and appends them to Kafka",
     phase: Phase::Intake,
     runs_on: RunsOn::Ingest,
-    own_ports: |settings| settings.distributor.listeners(auto_ports(settings)),
     serves_grpc: false,
     reads_spans: false,
     needs_store: false,
@@ -40,7 +39,7 @@ pub(super) static DISTRIBUTOR: StageSpec = StageSpec {
         *bytes = ByteSize(bytes.0.min(shares.of(Part::InFlight).ceiling as u64));
     },
     register_metrics: |registry| drop((Metrics::new(registry), SenderRefusals::new(registry))),
-    preflight: Some(|settings| async { Ok(try_ports(&settings.distributor).await?) }.boxed_local()),
+    preflight: Some(|settings| async { Ok(try_ports(&settings.distributor)?) }.boxed_local()),
     start: |wiring| start(wiring).boxed_local(),
     dry_run: None,
     status: None,

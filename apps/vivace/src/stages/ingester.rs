@@ -29,7 +29,6 @@ pub(crate) static INGESTER: StageSpec = StageSpec {
     task: "stores records in blocks and serves recent data",
     phase: Phase::Store,
     runs_on: RunsOn::Ingest,
-    own_ports: |_| 0,
     serves_grpc: true,
     reads_spans: true,
     needs_store: true,

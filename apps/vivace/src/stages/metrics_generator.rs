@@ -26,7 +26,6 @@ pub(super) static METRICS_GENERATOR: StageSpec = StageSpec {
     task: "derives metrics from spans and writes them to Prometheus",
     phase: Phase::Store,
     runs_on: RunsOn::Ingest,
-    own_ports: |_| 0,
     serves_grpc: false,
     reads_spans: true,
     needs_store: true,

@@ -27,7 +27,6 @@ pub(super) static QUERIER: StageSpec = StageSpec {
     task: "searches blocks and recent data",
     phase: Phase::Answer,
     runs_on: RunsOn::Queries,
-    own_ports: |_| 0,
     serves_grpc: true,
     // Readers of partitions without an owner reserve no memory, so leave room for them.
     reads_spans: true,

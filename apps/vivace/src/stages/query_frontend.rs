@@ -27,7 +27,6 @@ pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
     task: "serves the query API",
     phase: Phase::Answer,
     runs_on: RunsOn::Queries,
-    own_ports: |_| 0,
     serves_grpc: true,
     reads_spans: false,
     needs_store: true,

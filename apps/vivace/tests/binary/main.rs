@@ -19,6 +19,7 @@ mod memory;
 mod missing_block;
 mod openapi;
 mod plan;
+mod ports;
 mod private_folders;
 mod real_traces;
 mod receivers;

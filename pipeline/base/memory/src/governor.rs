@@ -3,6 +3,7 @@
 //! Does not own: the rules (`state`), what a permit can do (`permit`).
 
 mod cache;
+mod idle;
 mod permit;
 mod state;
 
@@ -18,6 +19,7 @@ use vivace_model::{NoScratch, ScratchMemory, WorkBudget, causes};
 
 use self::cache::Shrinkers;
 pub use self::cache::{CacheAccount, Registration};
+use self::idle::IdleConnections;
 pub use self::permit::Permit;
 use self::state::{Fit, Place, State, Waiter};
 use crate::shares::LIMIT_SETTING;
@@ -37,6 +39,7 @@ pub struct Governor {
     shares: Shares,
     state: Mutex<State>,
     shrinkers: Shrinkers,
+    connections: IdleConnections,
     waiters: AtomicU64,
     refused: [AtomicU64; Part::COUNT],
 }
@@ -49,6 +52,7 @@ impl Governor {
             shares,
             state: Mutex::new(State::default()),
             shrinkers: Shrinkers::default(),
+            connections: IdleConnections::default(),
             waiters: AtomicU64::new(0),
             refused: Default::default(),
         })
@@ -168,18 +172,24 @@ impl Governor {
     /// have grown since it began to wait.
     fn shrink_for(&self, part: Part, bytes: usize) {
         let fit = self.state.lock().fit(&self.shares, part, bytes);
-        if let Fit::Budget(lacking) = fit {
-            self.shrink_caches(lacking);
+        if let Fit::Budget(lacking) = fit
+            && !self.shrink_caches(lacking)
+        {
+            self.close_connections_for(part, Err(fit));
         }
     }
 
-    /// Takes the bytes, and shrinks caches if necessary. Without a place, it overtakes waiting reservations.
+    /// Takes the bytes. If necessary, it shrinks caches, and then closes idle connections. Without a place, it overtakes
+    /// waiting reservations.
     fn take_or_shrink(&self, part: Part, bytes: usize, place: Option<Place>) -> Result<(), Fit> {
         let mut fit = self.try_take(part, bytes, place);
         if let Err(Fit::Budget(lacking)) = fit
             && part != Part::Caches
             && self.shrink_caches(lacking)
         {
+            fit = self.try_take(part, bytes, place);
+        }
+        if self.close_connections_for(part, fit) && fit.is_err() {
             fit = self.try_take(part, bytes, place);
         }
         fit

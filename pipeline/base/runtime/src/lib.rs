@@ -45,9 +45,10 @@ pub use readiness::{CheckReport, NotReady, PartitionReport, Readiness, Readiness
 pub use refusal_log::RefusalLog;
 pub use secrets::{HIDDEN, shown_setting, without_echoes, without_url_secrets};
 pub use server::{
-    AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionRefusal, Guard,
-    Pause, RefusalObserver, RequestRefusal, Reservation, Server, ServerOptions, Timeouts, WebPages,
-    connections_per_listener, is_origin, is_origin_pattern, log_routes, route_paths,
+    AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionPool,
+    ConnectionRefusal, Guard, Listener, Pause, RefusalObserver, RequestRefusal, Server, ServerOptions,
+    Timeouts, WebPages, bind_udp, connection_files_max, is_origin, is_origin_pattern, log_routes,
+    route_paths,
 };
 pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
 pub use telemetry::{LogFormat, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry};

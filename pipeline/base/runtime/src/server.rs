@@ -1,23 +1,25 @@
 //! Serves HTTP/1 and HTTP/2 on one listener: the accept loop of every port of the process.
-//! Owns: accepting, refusing and evicting connections, and closing them at shutdown.
-//! Does not own: what is answered (a router), one connection's life (`connection`), what it waits for (`activity`).
-//! Guarantee: silent clients never block others. If the listener is full, the connection that has been idle for longest
-//! is closed; if none is idle, health requests are still served on reserved connections. After a stop, no connection is
-//! accepted, and running requests are finished within the grace period.
+//! Owns: accepting and refusing connections, their tasks, and closing them at shutdown.
+//! Does not own: what is answered (a router), who gets room (`pool`), one connection's life (`connection`).
+//! Guarantee: silent clients never block others. If there is no room, the connection that has been silent for longest
+//! is closed; if none is silent, health requests are still served on reserved connections. After a stop, no connection
+//! is accepted, and running requests are finished within the grace period.
 
 mod activity;
 mod admission;
 mod body;
 mod buffers;
 mod connection;
-mod connections;
 mod cors;
 mod guard;
 mod handshake;
 mod hosts;
+mod listener;
 mod metrics;
 mod observer;
 mod options;
+mod pool;
+mod socket;
 mod unread;
 
 use std::net::SocketAddr;
@@ -27,49 +29,57 @@ use std::time::Duration;
 use axum::Router;
 use axum::http::{StatusCode, header};
 use futures::future::BoxFuture;
-use tokio::net::{TcpListener, TcpStream};
+use prometheus_client::metrics::counter::Counter;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-pub use self::activity::Pause;
-pub use self::buffers::{BufferMemory, Reservation};
+pub use self::activity::{Pause, Timeouts};
 pub use self::cors::{WebPages, is_origin, is_origin_pattern};
 pub use self::guard::{Anonymous, ClientCertificate, Guard};
 pub use self::hosts::AllowedHosts;
+pub use self::listener::{Listener, bind_udp};
 pub use self::metrics::ConnectionMetrics;
 pub use self::observer::{ConnectionRefusal, RefusalObserver, RequestRefusal};
-pub use self::options::{ServerOptions, Timeouts, connections_per_listener};
+pub use self::options::{ServerOptions, connection_files_max};
+pub use self::pool::{BufferMemory, ConnectionPool};
 
-use self::buffers::{CONNECTION_BYTES, Uncounted};
-use self::connection::Settings;
-use self::connections::{Connections, Room, network};
+use self::buffers::Buffers;
+use self::connection::{Connection, Settings};
 use self::metrics::Refusal;
+use self::pool::{Client, NoRoom, PortLimits};
 
 /// Connections that are accepted only for `reserve` while the listener is full.
 const RESERVED_MAX: usize = 32;
 /// How long such a connection lives.
 const RESERVED_AGE: Duration = Duration::from_secs(10);
-/// Pause while file descriptors or memory have run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Pause while there is no room for a connection, or no file descriptor.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// One listener with what it serves.
 #[derive(Debug)]
 pub struct Server {
     name: &'static str,
-    listener: TcpListener,
-    options: ServerOptions,
+    listener: Listener,
     metrics: ConnectionMetrics,
-    settings: Arc<Settings>,
-    /// Settings of the reserved connections beyond the limit.
-    reserved: Option<Arc<Settings>>,
+    evictions: Counter,
+    usual: Service,
+    /// For the reserved connections beyond the limit.
+    reserved: Option<Service>,
 }
 
-/// A connection that has been accepted and is not served yet.
+/// What a kind of connection serves, and its limits.
 #[derive(Debug)]
-struct Accepted {
-    stream: TcpStream,
-    peer: SocketAddr,
+struct Service {
+    options: ServerOptions,
+    settings: Arc<Settings>,
+}
+
+impl Service {
+    fn new(name: &'static str, router: Router, options: ServerOptions, metrics: &ConnectionMetrics) -> Self {
+        Self { settings: Arc::new(Settings::new(name, router, &options, metrics.clone())), options }
+    }
 }
 
 impl Server {
@@ -77,17 +87,18 @@ impl Server {
     #[must_use]
     pub fn new(
         name: &'static str,
-        listener: TcpListener,
+        listener: impl Into<Listener>,
         router: Router,
         mut options: ServerOptions,
         metrics: ConnectionMetrics,
     ) -> Self {
+        let listener = listener.into();
         debug!(server = name, address = listener.local_addr().ok().map(display), "port is open");
         log_routes(name, &router);
         let is_public = listener.local_addr().is_ok_and(|address| !address.ip().to_canonical().is_loopback());
         options.hosts.take_if(|hosts| hosts.loopback_only && is_public);
-        let settings = Arc::new(Settings::new(name, router, &options, metrics.clone()));
-        Self { name, listener, options, metrics, settings, reserved: None }
+        let usual = Service::new(name, router, options, &metrics);
+        Self { name, listener, evictions: metrics.evictions(name), metrics, usual, reserved: None }
     }
 
     /// Reserves room for what `router` serves: while the listener is full and no connection is idle, a few more are
@@ -98,115 +109,100 @@ impl Server {
             (StatusCode::SERVICE_UNAVAILABLE, [(header::CONNECTION, "close")], "too many connections\n")
         };
         let options = ServerOptions {
+            connections_max: RESERVED_MAX,
+            connections_per_address_max: usize::MAX,
             age_max: Some(RESERVED_AGE),
             timeouts: Timeouts::all(RESERVED_AGE),
-            memory: Arc::new(Uncounted),
-            ..self.options.clone()
+            pool: Arc::new(ConnectionPool::uncounted(2 * RESERVED_MAX)),
+            ..self.usual.options.clone()
         };
-        let router = router.fallback(full);
-        self.reserved = Some(Arc::new(Settings::new(self.name, router, &options, self.metrics.clone())));
+        self.reserved = Some(Service::new(self.name, router.fallback(full), options, &self.metrics));
         self
     }
 
     /// Serves until `stop`, then until all connections are closed or the grace is over.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut connections = Connections::default();
-            let mut accepted: Option<Accepted> = None;
-            let mut failing = false;
-            let became_idle = connections.became_idle();
-            loop {
-                if let Some(next) = accepted.take() {
-                    accepted = self.admit(next, &mut connections, &stop);
-                }
-                tokio::select! {
-                    biased;
-                    () = stop.cancelled() => break,
-                    () = connections.ended() => {}
-                    () = became_idle.notified(), if accepted.is_some() => {}
-                    // Other listeners may have released memory.
-                    () = sleep(ACCEPT_PAUSE), if accepted.is_some() => {}
-                    result = self.listener.accept(), if accepted.is_none() => match result {
-                        Ok((stream, peer)) => {
-                            accepted = Some(Accepted { stream, peer });
-                            failing = false;
-                        }
-                        Err(error) => {
-                            if !failing {
-                                warn!(server = self.name, %error, "connections cannot be accepted");
-                            }
-                            failing = true;
-                            self.accept_failed(&mut connections).await;
-                        }
-                    },
-                }
-            }
-            let Self { name, listener, options, .. } = self;
+            let mut tasks = JoinSet::new();
+            stop.run_until_cancelled(self.accept_all(&mut tasks, &stop)).await;
+
+            let Self { name, listener, usual, .. } = self;
             drop(listener); // new clients are refused and go elsewhere
-            drop(accepted);
-            if timeout(options.grace, connections.all_ended()).await.is_err() {
-                warn!(
-                    server = name,
-                    connections = connections.len(),
-                    "connections are still busy after the grace"
-                );
-                connections.abort().await;
+            let all_ended = async { while join_next(&mut tasks).await.is_some() {} };
+            if timeout(usual.options.grace, all_ended).await.is_err() {
+                warn!(server = name, connections = tasks.len(), "connections are still busy after the grace");
+                tasks.shutdown().await;
             }
         })
     }
 
-    /// Serves or refuses the connection, or returns it while the listener is full.
-    fn admit(
-        &self,
-        accepted: Accepted,
-        connections: &mut Connections,
-        stop: &CancellationToken,
-    ) -> Option<Accepted> {
-        let network = network(accepted.peer.ip());
-        let crowded = connections.of_network(network) >= self.options.connections_per_address_max;
-        let refused = crowded && !self.evict(connections, |entry| entry.network() == network);
-        let full = !refused
-            && connections.open() >= self.options.connections_max
-            && !self.evict(connections, |entry| !entry.is_reserved());
-        if !refused && !full {
-            if let Some(memory) = self.options.memory.reserve(CONNECTION_BYTES) {
-                connections.spawn(&self.settings, accepted.stream, network, Room::Usual(memory), stop);
+    async fn accept_all(&self, tasks: &mut JoinSet<()>, stop: &CancellationToken) {
+        let mut failing = false;
+        for turn in 0.. {
+            let accepted = tokio::select! {
+                biased;
+                Some(()) = join_next(tasks) => continue,
+                accepted = self.listener.accept(turn) => accepted,
+            };
+
+            match &accepted {
+                Err(error) if !failing => warn!(server = self.name, %error, "connections cannot be accepted"),
+                Err(_) | Ok(_) => {}
+            }
+            failing = accepted.is_err();
+            let Ok((stream, peer)) = accepted else {
+                self.metrics.refused(self.name, Refusal::Accept);
+                // Mostly file descriptors ran out. Closing an idle connection frees one.
+                self.usual.options.pool.evict_one();
+                sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+
+            if let Some(connection) = self.admit(peer, stop).await {
+                tasks.spawn(connection.serve(stream));
+            }
+        }
+    }
+
+    /// Waits until there is room for a connection of this client. None if the client is refused.
+    async fn admit(&self, peer: SocketAddr, stop: &CancellationToken) -> Option<Connection> {
+        let admit_to = |Service { options, settings }: &Service| {
+            let limits = PortLimits {
+                connections_max: options.connections_max,
+                per_client_max: options.connections_per_address_max,
+            };
+            let bytes = Buffers::new(options.tls.is_on()).bytes();
+            let place =
+                options.pool.admit(Client::new(self.name, peer.ip()), bytes, limits, &self.evictions)?;
+            Ok(Connection { settings: Arc::clone(settings), place: Arc::new(place), stop: stop.clone() })
+        };
+
+        loop {
+            let no_room: NoRoom = match admit_to(&self.usual) {
+                Ok(connection) => return Some(connection),
+                Err(no_room) => no_room,
+            };
+            if no_room != NoRoom::Closing
+                && let Some(Ok(connection)) = self.reserved.as_ref().map(admit_to)
+            {
+                return Some(connection);
+            }
+            if no_room == NoRoom::Address {
+                self.metrics.refused(self.name, Refusal::Address);
+                self.usual.settings.report(Some(peer), ConnectionRefusal::TooMany);
                 return None;
             }
-            // The memory of an evicted connection is free once its task has ended.
-            if self.evict(connections, |entry| !entry.is_reserved()) {
-                return Some(accepted);
-            }
+            sleep(ACCEPT_PAUSE).await;
         }
-        if let Some(settings) = &self.reserved
-            && (connections.reserved() < RESERVED_MAX || self.evict(connections, |entry| entry.is_reserved()))
-        {
-            connections.spawn(settings, accepted.stream, network, Room::Reserved, stop);
-            return None;
-        }
-        if refused {
-            self.metrics.refused(self.name, Refusal::Address);
-            self.settings.report(Some(accepted.peer), ConnectionRefusal::TooMany);
-            return None;
-        }
-        Some(accepted)
     }
+}
 
-    /// Closes the connection that has been idle for longest, if one is.
-    fn evict(&self, connections: &mut Connections, which: impl Fn(&connections::Entry) -> bool) -> bool {
-        let evicted = connections.evict_oldest_idle(which);
-        if evicted {
-            self.metrics.evicted(self.name);
-        }
-        evicted
+/// Waits until a connection has ended; none if there is no connection. Cancel-safe.
+async fn join_next(tasks: &mut JoinSet<()>) -> Option<()> {
+    if let Err(error) = tasks.join_next().await? {
+        warn!(%error, "a connection's task panicked");
     }
-
-    async fn accept_failed(&self, connections: &mut Connections) {
-        self.metrics.refused(self.name, Refusal::Accept);
-        // Mostly file descriptors ran out. Closing an idle connection frees one.
-        self.evict(connections, |_| true);
-        sleep(ACCEPT_PAUSE).await;
-    }
+    Some(())
 }
 
 /// Logs the routes of a port at the level `debug`, for operators and for the test that checks access to every route.

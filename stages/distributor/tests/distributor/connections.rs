@@ -182,7 +182,10 @@ async fn silent_connections_keep_no_sender_out() {
         silent.push(TcpStream::connect(stage.http).await.unwrap());
     }
     assert_eq!(stage.post(many(1).encode_to_vec()).send().await.unwrap().status(), 200);
-    assert!(stage.connections() <= 20);
+    // An evicted connection closes once it has been silent for a moment.
+    while stage.connections() > 20 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
 }
 
 #[tokio::test]

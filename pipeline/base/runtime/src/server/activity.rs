@@ -1,5 +1,6 @@
 //! What a connection is waiting for, and since when.
-//! Owns: the rules for timeouts, whether the connection is idle, and ending single answers that nobody reads.
+//! Owns: the rules for timeouts, whether the connection is idle, when closing it cuts off no request, and ending
+//! single answers that nobody reads.
 //! Does not own: timers, and closing it (`connection`).
 
 use std::net::IpAddr;
@@ -8,13 +9,59 @@ use std::time::Duration;
 
 use axum::body::Body;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::time::Instant;
-
-use super::options::Timeouts;
 
 /// The first bytes of every HTTP/2 connection, and of no other.
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// The longest round trip that is waited for before a connection is closed. A client that has just connected, or has
+/// just got an answer, may send its next request within this time.
+pub(super) const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
+/// A request has stalled if nothing of it has arrived for this long. That allows for a few lost packets.
+const STALL: Duration = Duration::from_secs(2);
+/// A write above this size has data of a response, and not only control frames of HTTP/2.
+const CONTROL_BYTES_MAX: usize = 256;
+
+/// Timeouts of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timeouts {
+    /// Timeout for the first byte of a request after the connection was accepted, including the TLS handshake.
+    pub first_byte: Duration,
+    /// Timeout for the headers of a request, from its first byte.
+    pub head: Duration,
+    /// Timeout for the next chunk of a request's body.
+    pub body: Duration,
+    /// Timeout for the client to read more of a response.
+    pub answer: Duration,
+    /// Timeout of an idle connection.
+    pub idle: Duration,
+}
+
+impl Timeouts {
+    /// Sets all timeouts to `time`.
+    #[must_use]
+    pub const fn all(time: Duration) -> Self {
+        Self { first_byte: time, head: time, body: time, answer: time, idle: time }
+    }
+
+    fn shortest(&self) -> Duration {
+        self.first_byte.min(self.head).min(self.body).min(self.answer).min(self.idle)
+    }
+}
+
+impl Default for Timeouts {
+    /// Load balancers keep idle connections for one to six minutes, and expect the server to keep them longer; those
+    /// that keep them longer than this connect again.
+    fn default() -> Self {
+        Self {
+            first_byte: Duration::from_secs(10),
+            head: Duration::from_secs(30),
+            body: Duration::from_secs(30),
+            answer: Duration::from_secs(60),
+            idle: Duration::from_secs(400),
+        }
+    }
+}
 
 /// The rest of an answer; none after it was given up because the client did not read it.
 pub(super) type Rest = Mutex<Option<Body>>;
@@ -63,12 +110,10 @@ impl WaitsFor {
     }
 }
 
-/// The state of one connection, shared by its socket, its requests and the accept loop.
+/// The state of one connection, shared by its socket, its requests and the pool.
 #[derive(Debug)]
 pub(super) struct Activity {
     state: Mutex<State>,
-    /// For the accept loop: a connection of the listener has become idle.
-    became_idle: Arc<Notify>,
 }
 
 #[derive(Debug)]
@@ -76,6 +121,12 @@ struct State {
     http2: bool,
     /// Requests that were received and have no complete response yet.
     requests: usize,
+    /// Those of them that wait for more of their body.
+    awaited_bodies: usize,
+    /// Whether the client should use another connection after its next request.
+    is_retired: bool,
+    /// When the connection last made progress with a request or a response.
+    used: Instant,
     /// What the client has to send next while no request is running. Over HTTP/2 this is never a head, as heads are not
     /// distinguished from other frames.
     waits_for: WaitsFor,
@@ -88,19 +139,22 @@ struct State {
 }
 
 impl Activity {
-    pub(super) fn new(became_idle: Arc<Notify>) -> Self {
+    pub(super) fn new() -> Self {
         let now = Instant::now();
         let waits_for = WaitsFor::FirstByte;
         let state = State {
             http2: false,
             requests: 0,
+            awaited_bodies: 0,
+            is_retired: false,
+            used: now,
             waits_for,
             since: now,
             untaken: Vec::new(),
             taken: now,
             answered: None,
         };
-        Self { state: Mutex::new(state), became_idle }
+        Self { state: Mutex::new(state) }
     }
 
     /// Records received data.
@@ -130,11 +184,48 @@ impl Activity {
         let mut state = self.state.lock();
         state.requests -= 1;
         state.answered = Some(Instant::now());
+        state.used = Instant::now();
         if state.requests == 0 {
             state.wait(WaitsFor::Request);
-            drop(state);
-            self.became_idle.notify_one();
         }
+    }
+
+    /// Records that a request begins or ceases to wait for more of its body.
+    pub(super) fn await_body(&self, waits: bool) {
+        let mut state = self.state.lock();
+        state.awaited_bodies = if waits { state.awaited_bodies + 1 } else { state.awaited_bodies - 1 };
+        state.used = Instant::now();
+    }
+
+    /// Records written data. The end of a response is still being written when its request has ended.
+    pub(super) fn sent(&self, bytes: usize) {
+        if bytes > CONTROL_BYTES_MAX {
+            self.state.lock().used = Instant::now();
+        }
+    }
+
+    /// From now on, responses tell the client to use another connection.
+    pub(super) fn retire(&self) {
+        self.state.lock().is_retired = true;
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.state.lock().is_retired
+    }
+
+    /// Number of running requests.
+    pub(super) fn requests(&self) -> usize {
+        self.state.lock().requests
+    }
+
+    pub(super) fn is_http2(&self) -> bool {
+        self.state.lock().http2
+    }
+
+    /// Whether a part of the head of an HTTP/1 request has arrived, and no request runs.
+    pub(super) fn waits_for_head(&self) -> bool {
+        let state = self.state.lock();
+        state.requests == 0 && state.waits_for == WaitsFor::Head
     }
 
     /// Records that the client was given another part of a response, so it has read those before.
@@ -170,10 +261,18 @@ impl Activity {
         self.state.lock().answered.map(|answered| answered.elapsed())
     }
 
-    /// Since when the connection has had no running request.
-    pub(super) fn idle_since(&self) -> Option<Instant> {
+    /// Since when only the client could make progress: no request runs, or all wait for their bodies.
+    pub(super) fn silent_since(&self) -> Option<Instant> {
         let state = self.state.lock();
-        (state.requests == 0).then_some(state.since)
+        (state.requests <= state.awaited_bodies).then_some(state.used)
+    }
+
+    /// When a silent connection can be closed, as no request seems to be on its way.
+    pub(super) fn closable_at(&self) -> Option<Instant> {
+        let since = self.silent_since()?;
+        let state = self.state.lock();
+        let has_begun = state.requests > 0 || state.waits_for == WaitsFor::Head;
+        Some(since + if has_begun { STALL } else { ROUND_TRIP_MAX })
     }
 
     /// The next deadline.
@@ -217,6 +316,7 @@ impl State {
     fn wait(&mut self, waits_for: WaitsFor) {
         self.waits_for = waits_for;
         self.since = Instant::now();
+        self.used = self.since;
     }
 }
 
@@ -247,24 +347,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_a_client_owes_is_waited_for_its_own_time() {
-        assert_eq!(first_timeout(&Activity::new(Arc::default())).await, (2, WaitsFor::FirstByte));
+        assert_eq!(first_timeout(&Activity::new()).await, (2, WaitsFor::FirstByte));
 
-        let slow = Activity::new(Arc::default());
+        let slow = Activity::new();
         slow.received(b"G");
         sleep(S).await;
         slow.received(b"E"); // more of the head gives no more time
         assert_eq!(first_timeout(&slow).await, (3, WaitsFor::Head));
 
-        let idle = Activity::new(Arc::default());
+        let idle = Activity::new();
         idle.received(b"GET / HTTP/1.1\r\n\r\n");
         idle.request_begun(false);
-        assert_eq!(idle.idle_since(), None);
+        assert_eq!(idle.silent_since(), None);
         sleep(100 * S).await; // a long answer is nobody's fault
         assert!(idle.check_timeouts(&timeouts()).is_ok());
         idle.request_ended();
         assert_eq!(first_timeout(&idle).await, (10, WaitsFor::Request));
 
-        let next = Activity::new(Arc::default());
+        let next = Activity::new();
         next.received(b"GET");
         next.request_begun(false);
         next.request_ended();
@@ -274,7 +374,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn frames_of_http2_are_no_heads() {
-        let activity = Activity::new(Arc::default());
+        let activity = Activity::new();
         activity.received(HTTP2_PREFACE);
         sleep(S).await;
         activity.received(b"a ping");
@@ -283,7 +383,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_answer_has_to_be_taken() {
-        let activity = Activity::new(Arc::default());
+        let activity = Activity::new();
         activity.received(b"GET");
         activity.request_begun(false);
         let rest = Arc::new(Mutex::new(Some(Body::empty())));
@@ -297,7 +397,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_answer_is_given_up_though_others_are_read() {
-        let activity = Activity::new(Arc::default());
+        let activity = Activity::new();
         let [stalled, read] = [(); 2].map(|()| Arc::new(Mutex::new(Some(Body::empty()))));
         activity.request_begun(true);
         activity.request_begun(true);

@@ -37,8 +37,9 @@ pub(super) struct RequestBody {
     /// Takes the rest of the body when this is dropped. None after the body has ended or stalled.
     unread: Option<oneshot::Sender<Body>>,
     pause_max: Duration,
-    /// The timeout of the next data.
+    /// The timeout of the next data, while the body waits for it.
     timer: Option<Pin<Box<Sleep>>>,
+    activity: Arc<Activity>,
     listener: &'static str,
     metrics: ConnectionMetrics,
     /// None if its route reserves the memory.
@@ -50,16 +51,24 @@ impl RequestBody {
         body: Body,
         unread: oneshot::Sender<Body>,
         pause_max: Duration,
+        activity: Arc<Activity>,
         listener: &'static str,
         metrics: ConnectionMetrics,
         memory: Option<Arc<RequestMemory>>,
     ) -> Self {
-        Self { body, unread: Some(unread), pause_max, timer: None, listener, metrics, memory }
+        Self { body, unread: Some(unread), pause_max, timer: None, activity, listener, metrics, memory }
+    }
+
+    fn stop_waiting(&mut self) {
+        if self.timer.take().is_some() {
+            self.activity.await_body(false);
+        }
     }
 }
 
 impl Drop for RequestBody {
     fn drop(&mut self) {
+        self.stop_waiting();
         if let Some(unread) = self.unread.take() {
             // Nobody receives it once the response has begun.
             drop(unread.send(std::mem::take(&mut self.body)));
@@ -77,7 +86,7 @@ impl HttpBody for RequestBody {
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let this = &mut *self;
         if let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) {
-            this.timer = None;
+            this.stop_waiting();
             if !matches!(frame, Some(Ok(_))) {
                 this.unread = None;
             }
@@ -87,7 +96,10 @@ impl HttpBody for RequestBody {
             return Poll::Ready(frame.map(|frame| frame.map_err(axum::Error::into_inner)));
         }
         let pause_max = this.pause_max;
-        let timer = this.timer.get_or_insert_with(|| Box::pin(sleep(pause_max)));
+        let timer = this.timer.get_or_insert_with(|| {
+            this.activity.await_body(true);
+            Box::pin(sleep(pause_max))
+        });
         ready!(timer.as_mut().poll(cx));
         timer.as_mut().reset(Instant::now() + pause_max);
         this.unread = None;

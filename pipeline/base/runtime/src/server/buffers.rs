@@ -1,75 +1,94 @@
-//! The memory of a listener's buffers: those of each connection, and of each request with its body.
-//! Owns: how much is reserved, and for how long. Does not own: the limit (vivace-memory), the memory of responses
-//! (their routes).
+//! What the buffers of a connection take, and those of a request with its body.
+//! Owns: how much is reserved, and for how long. Does not own: making room (`pool`), the memory of responses (their
+//! routes). docs/design/ports.md has the measurements.
 
-use std::fmt::Debug;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
+use super::pool::{NoMemory, Place};
 
-/// The buffers of an idle connection, with those of TLS and HTTP/2.
-pub(super) const CONNECTION_BYTES: usize = 32 << 10;
-/// The head of a request, the state of its handler, and a larger buffer while its body is read.
-const REQUEST_BYTES: usize = 32 << 10;
+/// An HTTP/1 connection without its read buffer: its task, the buffer for the heads of responses, and one request.
+const HTTP1_BYTES: usize = 16 << 10;
+/// An HTTP/2 connection without its read buffer: its task, its write buffer, and the tables of headers and streams.
+/// That covers one request, too: acknowledgements never touch three of the write buffer's four pages.
+const HTTP2_BYTES: usize = 26 << 10;
+/// The keys and buffers of TLS.
+const TLS_BYTES: usize = 6 << 10;
+/// The read buffer of a new connection. Large requests enlarge it, and it may never shrink again.
+pub(super) const READ_BUFFER_BYTES: usize = 8 << 10;
+/// The head of each further request of a connection, and the state of its handler.
+const REQUEST_BYTES: usize = 16 << 10;
 /// A body is reserved in steps of this size.
 const BODY_STEP_BYTES: usize = 16 << 10;
 /// The most that libraries collect of a body: one gRPC message. Routes that take more reserve it themselves.
 const COLLECTED_BYTES_MAX: usize = 4 << 20;
 
-/// Reserved memory, which is released when this is dropped.
-pub type Reservation = Box<dyn Debug + Send + Sync>;
-
-/// Where listeners reserve their buffers.
-pub trait BufferMemory: Debug + Send + Sync {
-    /// Reserves memory without waiting; none if there is not enough.
-    fn reserve(&self, bytes: usize) -> Option<Reservation>;
+/// The buffers of one connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Buffers {
+    pub(super) has_tls: bool,
+    pub(super) is_http2: bool,
+    pub(super) read_buffer_bytes: usize,
 }
 
-/// Grants everything, for tools and tests.
-#[derive(Debug)]
-pub(super) struct Uncounted;
+impl Buffers {
+    /// Those of a new connection. Until its first bytes arrive, it counts as the larger protocol.
+    pub(super) const fn new(has_tls: bool) -> Self {
+        Self { has_tls, is_http2: true, read_buffer_bytes: READ_BUFFER_BYTES }
+    }
 
-impl BufferMemory for Uncounted {
-    fn reserve(&self, _bytes: usize) -> Option<Reservation> {
-        Some(Box::new(()))
+    pub(super) const fn bytes(self) -> usize {
+        let protocol = if self.is_http2 { HTTP2_BYTES } else { HTTP1_BYTES };
+        let tls = if self.has_tls { TLS_BYTES } else { 0 };
+        protocol + tls + self.read_buffer_bytes
     }
 }
-
-/// Why a request is refused, or its body ends early.
-#[derive(Debug, thiserror::Error)]
-#[error("no memory is free for the request, try again later or raise VIVACE_MEMORY_LIMIT")]
-pub(super) struct NoMemory;
 
 /// The memory of one request. It outlives the body, because the handler keeps what it has decoded.
 #[derive(Debug)]
 pub(super) struct RequestMemory {
-    memory: Arc<dyn BufferMemory>,
-    state: Mutex<State>,
-}
-
-#[derive(Debug)]
-struct State {
-    reservations: Vec<Reservation>,
-    body_bytes: usize,
+    place: Arc<Place>,
+    head_bytes: usize,
+    /// Bytes of the body that have arrived, and have a reservation.
+    body_bytes: AtomicUsize,
 }
 
 impl RequestMemory {
-    pub(super) fn new(memory: &Arc<dyn BufferMemory>) -> Result<Arc<Self>, NoMemory> {
-        let reservations = vec![memory.reserve(REQUEST_BYTES).ok_or(NoMemory)?];
-        let state = Mutex::new(State { reservations, body_bytes: 0 });
-        Ok(Arc::new(Self { memory: Arc::clone(memory), state }))
+    /// The memory of a request whose head is covered by the buffers of its connection.
+    pub(super) fn covered(place: &Arc<Place>) -> Arc<Self> {
+        Arc::new(Self { place: Arc::clone(place), head_bytes: 0, body_bytes: AtomicUsize::new(0) })
     }
 
-    /// Counts bytes of the body that have arrived.
-    pub(super) fn add_body(&self, bytes: usize) -> Result<(), NoMemory> {
-        let mut state = self.state.lock();
-        let reserved = state.body_bytes.next_multiple_of(BODY_STEP_BYTES);
-        state.body_bytes = state.body_bytes.saturating_add(bytes).min(COLLECTED_BYTES_MAX);
+    /// The memory of a request beside others of its connection.
+    pub(super) fn further(place: &Arc<Place>) -> Result<Arc<Self>, NoMemory> {
+        place.reserve(REQUEST_BYTES)?;
+        Ok(Arc::new(Self {
+            place: Arc::clone(place),
+            head_bytes: REQUEST_BYTES,
+            body_bytes: AtomicUsize::new(0),
+        }))
+    }
 
-        let lacking = state.body_bytes.next_multiple_of(BODY_STEP_BYTES) - reserved;
+    /// Counts bytes of the body that have arrived. Only the reader of the body calls it.
+    pub(super) fn add_body(&self, bytes: usize) -> Result<(), NoMemory> {
+        let before = self.body_bytes.load(Relaxed);
+        let after = before.saturating_add(bytes).min(COLLECTED_BYTES_MAX);
+
+        let lacking = after.next_multiple_of(BODY_STEP_BYTES) - before.next_multiple_of(BODY_STEP_BYTES);
         if lacking > 0 {
-            state.reservations.push(self.memory.reserve(lacking).ok_or(NoMemory)?);
+            self.place.reserve(lacking)?;
         }
+        self.body_bytes.store(after, Relaxed);
         Ok(())
+    }
+}
+
+impl Drop for RequestMemory {
+    fn drop(&mut self) {
+        let bytes = self.head_bytes + self.body_bytes.get_mut().next_multiple_of(BODY_STEP_BYTES);
+        if bytes > 0 {
+            self.place.correct(bytes, 0);
+        }
     }
 }

@@ -1,45 +1,51 @@
 //! One connection, from its first byte to its end.
 //! Owns: its timers, and how it is closed. Does not own: the responses.
+//! Guarantee: ageing cuts off no request. HTTP/1 can announce a close only in a response, so it waits for the next
+//! request. An eviction or a shutdown cannot wait that long, and closes a connection once it has been silent for a moment.
 
 use std::convert::Infallible;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::ConnectInfo;
-use axum::http::{Request, Response, StatusCode, Version};
+use axum::http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use hyper::service::Service;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::activity::{Activity, Pause, WaitsFor};
+use super::activity::{Activity, Pause, ROUND_TRIP_MAX, Timeouts, WaitsFor};
 use super::admission::admit_all;
 use super::body::{AnswerBody, RequestBody, Running};
-use super::buffers::{BufferMemory, RequestMemory, Reservation, Uncounted};
+use super::buffers::{Buffers, RequestMemory};
 use super::guard::ClientCertificate;
-use super::handshake::{Stream, certificate_problem, shake_hands};
+use super::handshake::{Stream, TLS_HANDSHAKE, certificate_problem, shake_hands};
 use super::metrics::{ConnectionMetrics, Refusal};
 use super::observer::{ConnectionRefusal, RefusalObserver, RequestRefusal};
-use super::options::{ServerOptions, Timeouts};
+use super::options::ServerOptions;
+use super::pool::Place;
+use super::socket::Socket;
 use super::unread::Unread;
 use crate::admin::is_health_probe;
 use crate::panics::catch_panics;
 use crate::{RefusalLog, Tls};
 
-/// The login of a person with 200 groups exceeds hyper's default of 16 KiB.
-const HTTP2_HEADER_BYTES_MAX: u32 = 32 << 10;
+/// Largest head of a request, including its query. The login of a person with 200 groups has 24 KiB.
+const HEAD_BYTES_MAX: u32 = 64 << 10;
+
+static UNEXPECTED_TLS: RefusalLog = RefusalLog::new(
+    "clients speak TLS at a port without it: give them http:// or insecure, or set VIVACE_TLS_CERTIFICATE_FILE",
+);
 
 /// The golden ratio's fraction: its multiples spread evenly over [0, 1), however many there are.
 const GOLDEN: f64 = 0.618_033_988_749_895;
@@ -50,11 +56,12 @@ pub(super) struct Settings {
     name: &'static str,
     router: TowerToHyperService<Router>,
     builder: Builder<TokioExecutor>,
+    /// For the first connections of the port. An idle connection keeps a buffer for its largest frame, so thousands
+    /// cannot have large ones.
+    large_frames: Builder<TokioExecutor>,
     timeouts: Timeouts,
     age_max: Option<Duration>,
-    grace: Duration,
     tls: Tls,
-    memory: Arc<dyn BufferMemory>,
     routes_reserve_bodies: bool,
     metrics: ConnectionMetrics,
     /// Clients whose handshake failed for a certificate.
@@ -72,17 +79,19 @@ impl Settings {
         let mut builder = Builder::new(TokioExecutor::new());
         // Hyper's own time for heads would run while a connection is idle, too.
         builder.http1().timer(TokioTimer::new()).header_read_timeout(None);
-        builder.http1().max_buf_size(options.http1_buffer_max);
+        builder.http1().max_buf_size(HEAD_BYTES_MAX as usize);
         builder
             .http2()
             .timer(TokioTimer::new())
             .initial_stream_window_size(options.http2_window)
             .initial_connection_window_size(options.http2_window)
             .max_concurrent_streams(options.streams_max)
-            .max_frame_size(options.http2_frame_max)
-            .max_header_list_size(HTTP2_HEADER_BYTES_MAX)
+            .max_header_list_size(HEAD_BYTES_MAX)
             .keep_alive_interval(options.keepalive_interval)
             .keep_alive_timeout(options.keepalive_timeout);
+        let mut large_frames = builder.clone();
+        large_frames.http2().max_frame_size(options.http2_frame_max);
+
         let router = catch_panics(admit_all(router, options));
         let checks_logins = options.guard.is_some() || options.tls.requires_certificate();
         // Around all others, so that pages can read refusals, too.
@@ -91,18 +100,16 @@ impl Settings {
             None => router,
         };
         let router = TowerToHyperService::new(router);
-        let ServerOptions { timeouts, age_max, grace, routes_reserve_bodies, .. } = *options;
+        let ServerOptions { timeouts, age_max, routes_reserve_bodies, .. } = *options;
         let (tls, refused_clients) = (options.tls.clone(), RefusalLog::new("TLS handshakes failed"));
-        let memory = Arc::clone(&options.memory);
         Self {
             name,
             router,
             builder,
+            large_frames,
             timeouts,
             age_max,
-            grace,
             tls,
-            memory,
             routes_reserve_bodies,
             metrics,
             refused_clients,
@@ -149,79 +156,123 @@ impl Settings {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) settings: Arc<Settings>,
-    pub(super) activity: Arc<Activity>,
+    pub(super) place: Arc<Place>,
     /// Cancelled when the server stops.
     pub(super) stop: CancellationToken,
-    /// Cancelled to make room for another connection.
-    pub(super) evicted: CancellationToken,
-    /// Number of connections that the server accepted before this one.
-    pub(super) number: u64,
+}
+
+/// Hyper's side of a connection.
+type Served<'a, 'b> =
+    Pin<&'a mut hyper_util::server::conn::auto::Connection<'b, TokioIo<Socket>, Requests, TokioExecutor>>;
+
+/// How far the closing of a connection has come.
+#[derive(Debug, Default)]
+struct Closing {
+    /// Whether hyper closes the connection after its running requests. HTTP/2 sends `GOAWAY`, and first waits for the
+    /// answer to a ping, which comes after all requests that were on their way.
+    is_announced: bool,
+    /// Until when an evicted connection waits for that answer.
+    lingers_until: Option<Instant>,
 }
 
 impl Connection {
     /// Serves until the client or the server ends it.
-    pub(super) async fn serve(self, stream: TcpStream, _memory: Option<Reservation>) {
+    pub(super) async fn serve(self, stream: TcpStream) {
         let _open = self.settings.metrics.opened(self.settings.name);
         if let Err(error) = stream.set_nodelay(true) {
             debug!(server = self.settings.name, %error, "connection without nodelay");
         }
         let peer = stream.peer_addr().ok();
         let Some((stream, client)) = self.shake_hands(stream, peer).await else { return };
-        let Self { settings, activity, stop, evicted, number } = self;
-        let Settings { name, builder, timeouts, metrics, .. } = &*settings;
-        let service =
-            Requests { settings: Arc::clone(&settings), activity: Arc::clone(&activity), client, peer };
-        let io = TokioIo::new(Socket {
-            stream,
-            activity: Arc::clone(&activity),
-            peer,
-            unread_port: Some(Arc::clone(&settings)),
+
+        let Self { settings, place, .. } = &self;
+        let port = Arc::clone(settings);
+        let on_unexpected_tls = Box::new(move || {
+            UNEXPECTED_TLS.warn(&format!("at the port {}", port.name));
+            port.report(peer, ConnectionRefusal::UnexpectedTls);
         });
-        let mut connection = pin!(builder.serve_connection(io, service));
-        let old = settings.age_max.map(|age| Instant::now() + jittered(age, number));
-        // Once the connection is being closed: the deadline for that.
-        let mut closing: Option<Instant> = None;
+        let socket =
+            Socket::new(stream, Arc::clone(place), Buffers::new(settings.tls.is_on()), on_unexpected_tls);
+        let service = Requests { settings: Arc::clone(settings), place: Arc::clone(place), client, peer };
+        let builder = if place.is_among_first { &settings.large_frames } else { &settings.builder };
+        self.watch(pin!(builder.serve_connection(TokioIo::new(socket), service))).await;
+    }
+
+    /// Lets hyper work, and looks at the timers whenever one is due.
+    async fn watch(&self, mut served: Served<'_, '_>) {
+        let Settings { name, timeouts, metrics, age_max, .. } = &*self.settings;
+        let Place { activity, evicted, number, .. } = &*self.place;
+        let old = age_max.map(|age| Instant::now() + jittered(age, *number));
+        let mut closing = Closing::default();
+        let mut due = Instant::now();
+        let mut was_evicted = false;
+        let mut was_stopped = false;
+
         loop {
-            let check = match activity.check_timeouts(timeouts) {
-                Ok(next) => next,
-                Err(owed) => {
-                    metrics.timed_out(name, owed);
-                    debug!(server = name, waited_for = owed.name(), "connection timed out");
-                    return poll_to_end(connection).await;
-                }
-            };
-            for _ in 0..activity.give_up_answers(timeouts) {
-                metrics.timed_out(name, WaitsFor::Answer);
-            }
-            if closing.is_some_and(|deadline| deadline <= Instant::now()) {
-                debug!(server = name, "connection closed while busy");
-                return;
-            }
-            let due =
-                [closing, old.filter(|_| closing.is_none())].into_iter().flatten().fold(check, Instant::min);
             tokio::select! {
-                biased;
-                ended = connection.as_mut() => {
+                biased; // what has arrived is read before the connection counts as silent
+                ended = served.as_mut() => {
                     if let Err(error) = ended {
                         debug!(server = name, error = &*error as &dyn std::error::Error, "connection failed");
                     }
                     return;
                 }
-                () = evicted.cancelled(), if closing.is_none() => {
-                    if activity.idle_since().is_some() {
-                        return poll_to_end(connection).await;
-                    }
-                    // A request arrived just before the eviction. Answer it.
-                }
-                () = stop.cancelled(), if closing.is_none() => {}
+                () = evicted.cancelled(), if !was_evicted => was_evicted = true,
+                () = self.stop.cancelled(), if !was_stopped => was_stopped = true,
                 () = sleep_until(due) => {}
             }
-            let of_age = old.is_some_and(|old| old <= Instant::now());
-            if closing.is_none() && (of_age || stop.is_cancelled() || evicted.is_cancelled()) {
-                connection.as_mut().graceful_shutdown();
-                closing = Some(Instant::now() + settings.grace);
+
+            let now = Instant::now();
+            due = match activity.check_timeouts(timeouts) {
+                Ok(next) => next,
+                // It closes as an evicted connection does.
+                Err(WaitsFor::Request) => {
+                    if !std::mem::replace(&mut was_evicted, true) {
+                        metrics.timed_out(name, WaitsFor::Request);
+                    }
+                    now + ROUND_TRIP_MAX
+                }
+                Err(owed) => {
+                    metrics.timed_out(name, owed);
+                    debug!(server = name, waited_for = owed.name(), "connection timed out");
+                    return poll_to_end(served).await;
+                }
+            };
+            for _ in 0..activity.give_up_answers(timeouts) {
+                metrics.timed_out(name, WaitsFor::Answer);
             }
+
+            let must_close = was_evicted || was_stopped;
+            if must_close || old.is_some_and(|old| old <= now) {
+                activity.retire();
+                if activity.is_http2() {
+                    closing.announce(served.as_mut());
+                }
+            } else if let Some(old) = old {
+                due = due.min(old);
+            }
+            if !must_close {
+                continue;
+            }
+
+            let closable_at = activity.closable_at().map(|at| at.max(self.linger(&mut closing, now)));
+            match closable_at {
+                Some(at) if at <= now && was_evicted => return poll_to_end(served).await,
+                // The server ends what is left after the grace period.
+                Some(at) if at <= now => closing.announce(served.as_mut()),
+                Some(at) => due = due.min(at),
+                None => {}
+            }
+            due = due.min(now + ROUND_TRIP_MAX);
         }
+    }
+
+    /// Until when the connection waits for its client to confirm `GOAWAY`.
+    fn linger(&self, closing: &mut Closing, now: Instant) -> Instant {
+        *closing.lingers_until.get_or_insert_with(|| {
+            let lingers = closing.is_announced && self.place.may_linger();
+            if lingers { now + ROUND_TRIP_MAX } else { now }
+        })
     }
 
     /// Makes the connection ready for requests. A client that does not finish its handshake is like one that sends
@@ -232,17 +283,34 @@ impl Connection {
         peer: Option<SocketAddr>,
     ) -> Option<(Stream, Option<ClientCertificate>)> {
         let Settings { name, timeouts, metrics, .. } = &*self.settings;
+        let Place { activity, evicted, .. } = &*self.place;
+        let dismissed = async {
+            tokio::select! {
+                biased;
+                () = evicted.cancelled() => {}
+                () = self.stop.cancelled() => {}
+            }
+            sleep_until(activity.closable_at().unwrap_or_else(Instant::now)).await;
+        };
+
         tokio::select! {
             biased;
             ready = self.settings.shake_hands(stream, peer) => return ready,
-            () = self.evicted.cancelled() => {}
-            () = self.stop.cancelled() => {}
-            owed = timed_out(&self.activity, timeouts) => {
+            () = dismissed => {}
+            owed = timed_out(activity, timeouts) => {
                 metrics.timed_out(name, owed);
                 debug!(server = name, "TLS handshake timed out");
             }
         }
         None
+    }
+}
+
+impl Closing {
+    fn announce(&mut self, served: Served<'_, '_>) {
+        if !std::mem::replace(&mut self.is_announced, true) {
+            served.graceful_shutdown();
+        }
     }
 }
 
@@ -257,11 +325,7 @@ async fn timed_out(activity: &Activity, timeouts: &Timeouts) -> WaitsFor {
 }
 
 /// Closes the connection gracefully, as far as that is possible without waiting.
-async fn poll_to_end(
-    mut connection: Pin<
-        &mut hyper_util::server::conn::auto::Connection<'_, TokioIo<Socket>, Requests, TokioExecutor>,
-    >,
-) {
+async fn poll_to_end(mut connection: Served<'_, '_>) {
     connection.as_mut().graceful_shutdown();
     std::future::poll_fn(|cx| {
         // How it ended does not matter any more.
@@ -282,7 +346,7 @@ fn jittered(age: Duration, connection: u64) -> Duration {
 #[derive(Debug)]
 struct Requests {
     settings: Arc<Settings>,
-    activity: Arc<Activity>,
+    place: Arc<Place>,
     client: Option<ClientCertificate>,
     /// The client's address; `None` if it has disconnected already.
     peer: Option<SocketAddr>,
@@ -294,13 +358,18 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
 
     fn call(&self, request: Request<hyper::body::Incoming>) -> Self::Future {
-        let Settings { name, timeouts, metrics, router, tls, memory, routes_reserve_bodies, .. } =
-            &*self.settings;
-        let running = Running::new(Arc::clone(&self.activity), request.version() >= Version::HTTP_2);
+        let Settings { name, timeouts, metrics, router, tls, routes_reserve_bodies, .. } = &*self.settings;
+        let activity = Arc::clone(&self.place.activity);
+        let is_http2 = request.version() >= Version::HTTP_2;
+        let running = Running::new(Arc::clone(&activity), is_http2);
         let (head, body) = request.into_parts();
 
-        let memory = if is_health_probe(&head) { Arc::new(Uncounted) } else { Arc::clone(memory) };
-        let memory = match RequestMemory::new(&memory) {
+        // A connection that was admitted can always make one request.
+        let memory = match activity.requests() == 1 || is_health_probe(&head) {
+            true => Ok(RequestMemory::covered(&self.place)),
+            false => RequestMemory::further(&self.place),
+        };
+        let memory = match memory {
             Ok(memory) => memory,
             Err(short) => {
                 if let Some(observer) = &self.settings.observer {
@@ -312,7 +381,6 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
             }
         };
 
-        let of_body = (!routes_reserve_bodies).then(|| Arc::clone(&memory));
         let (rest, unread) = Unread::channel(&head, &body);
         let body = match body.is_end_stream() {
             true => Body::empty(),
@@ -320,13 +388,14 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
                 Body::new(body),
                 rest,
                 timeouts.body,
+                Arc::clone(&activity),
                 name,
                 metrics.clone(),
-                of_body,
+                (!routes_reserve_bodies).then(|| Arc::clone(&memory)),
             )),
         };
         let mut request = Request::from_parts(head, body);
-        let pause = Pause { on_connection: self.activity.pause(), address: self.peer.map(|peer| peer.ip()) };
+        let pause = Pause { on_connection: activity.pause(), address: self.peer.map(|peer| peer.ip()) };
         request.extensions_mut().insert(pause);
         if let Some(client) = &self.client {
             request.extensions_mut().insert(client.clone());
@@ -338,71 +407,13 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
         }
         let answer = router.call(request);
         Box::pin(async move {
-            let response = answer.await?;
+            let mut response = answer.await?;
             unread.discard().await;
+            if !is_http2 && activity.is_retired() {
+                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
             Ok(AnswerBody::of(response, running, Some(memory)))
         })
-    }
-}
-
-/// A socket that records when data arrives, as the client sent it before encryption.
-#[derive(Debug)]
-struct Socket {
-    stream: Stream,
-    activity: Arc<Activity>,
-    peer: Option<SocketAddr>,
-    /// The settings of the port, until the first read.
-    unread_port: Option<Arc<Settings>>,
-}
-
-/// How a record of a TLS handshake begins. No request of HTTP does.
-const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
-
-static UNEXPECTED_TLS: RefusalLog = RefusalLog::new(
-    "clients speak TLS at a port without it: give them http:// or insecure, or set VIVACE_TLS_CERTIFICATE_FILE",
-);
-
-impl AsyncRead for Socket {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
-        let received = &buffer.filled()[before..];
-        if let Some(port) = self.unread_port.take().filter(|_| received.starts_with(&TLS_HANDSHAKE)) {
-            UNEXPECTED_TLS.warn(&format!("at the port {}", port.name));
-            port.report(self.peer, ConnectionRefusal::UnexpectedTls);
-        }
-        self.activity.received(received);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for Socket {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

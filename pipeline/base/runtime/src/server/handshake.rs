@@ -15,6 +15,9 @@ use tokio_util::either::Either;
 use super::guard::ClientCertificate;
 use crate::Tls;
 
+/// How a record of a TLS handshake begins. No request of HTTP does.
+pub(super) const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
+
 /// A connection, encrypted or not, that is ready for requests.
 pub(super) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 

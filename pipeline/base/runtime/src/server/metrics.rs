@@ -26,7 +26,7 @@ impl ConnectionMetrics {
         let metrics = Self::default();
         let registry = registry.sub_registry_with_prefix("vivace_connections");
         registry.register("open", "Open connections", metrics.open.clone());
-        let help = "Idle connections closed because the listener was full";
+        let help = "Idle connections closed to make room for other connections or requests";
         registry.register("evicted", help, metrics.evicted.clone());
         registry.register("refused", "Connections that were not accepted", metrics.refused.clone());
         let help = "Connections closed, and requests given up, because the client kept them waiting";
@@ -47,8 +47,8 @@ impl ConnectionMetrics {
         OpenConnection(open)
     }
 
-    pub(super) fn evicted(&self, listener: &'static str) {
-        self.evicted.get_or_create(&ListenerLabels { listener }).inc();
+    pub(super) fn evictions(&self, listener: &'static str) -> Counter {
+        self.evicted.get_or_create_owned(&ListenerLabels { listener })
     }
 
     pub(super) fn refused(&self, listener: &'static str, reason: Refusal) {

@@ -1,4 +1,4 @@
-//! Options of a listener, and how many connections the limit on open files leaves it.
+//! Options of a listener, and how many connections the limit on open files leaves all of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,15 +6,14 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{debug, warn};
 
-use super::buffers::{BufferMemory, Uncounted};
+use super::activity::Timeouts;
 use super::cors::WebPages;
 use super::guard::Guard;
 use super::hosts::AllowedHosts;
 use super::observer::RefusalObserver;
+use super::pool::ConnectionPool;
 use crate::Tls;
 
-/// Largest head of a request, including its query.
-const HTTP1_BUFFER_MAX: usize = 64 << 10;
 /// The default of HTTP/2; enough for small requests.
 const HTTP2_WINDOW: u32 = (64 << 10) - 1;
 /// The crate `h2` counts a small frame that waits to be read as 256 bytes, and closes the connection once such frames
@@ -27,47 +26,6 @@ const RESERVED_PART: u64 = 4;
 /// `OPEN_MAX` of macOS. Its hard limit on open files is unlimited, but it may refuse a soft limit above this.
 const OPEN_MAX: u64 = 10_240;
 
-/// Timeouts of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timeouts {
-    /// Timeout for the first byte of a request after the connection was accepted, including the TLS handshake.
-    pub first_byte: Duration,
-    /// Timeout for the headers of a request, from its first byte.
-    pub head: Duration,
-    /// Timeout for the next chunk of a request's body.
-    pub body: Duration,
-    /// Timeout for the client to read more of a response.
-    pub answer: Duration,
-    /// Timeout of an idle connection.
-    pub idle: Duration,
-}
-
-impl Timeouts {
-    /// Sets all timeouts to `time`.
-    #[must_use]
-    pub const fn all(time: Duration) -> Self {
-        Self { first_byte: time, head: time, body: time, answer: time, idle: time }
-    }
-
-    pub(super) fn shortest(&self) -> Duration {
-        self.first_byte.min(self.head).min(self.body).min(self.answer).min(self.idle)
-    }
-}
-
-impl Default for Timeouts {
-    /// Load balancers keep idle connections for one to six minutes, and expect the server to keep them longer; those
-    /// that keep them longer than this connect again.
-    fn default() -> Self {
-        Self {
-            first_byte: Duration::from_secs(10),
-            head: Duration::from_secs(30),
-            body: Duration::from_secs(30),
-            answer: Duration::from_secs(60),
-            idle: Duration::from_secs(400),
-        }
-    }
-}
-
 /// Options for the connections of a listener.
 #[derive(Clone, Debug)]
 pub struct ServerOptions {
@@ -77,9 +35,9 @@ pub struct ServerOptions {
     pub connections_per_address_max: usize,
     /// Timeouts of clients.
     pub timeouts: Timeouts,
-    /// Age at which a connection is closed gracefully, ±10 %; `None`: never.
+    /// Age at which the client is asked to use a new connection, ±10 %; `None`: never.
     pub age_max: Option<Duration>,
-    /// Time for running requests to finish when their connection is closed.
+    /// Time for running requests to finish at shutdown.
     pub grace: Duration,
     /// Interval of keepalive pings on idle HTTP/2 connections.
     pub keepalive_interval: Duration,
@@ -87,14 +45,12 @@ pub struct ServerOptions {
     pub keepalive_timeout: Duration,
     /// Requests at the same time on one HTTP/2 connection.
     pub streams_max: u32,
-    /// Memory for data that was read from an HTTP/1 connection and not processed yet. It limits the head of a request.
-    pub http1_buffer_max: usize,
     /// Memory for bodies that were read from an HTTP/2 connection and not processed yet.
     pub http2_window: u32,
-    /// Largest HTTP/2 frame that clients may send; none: 16 KiB.
+    /// Largest HTTP/2 frame that the first clients of the port may send; none: 16 KiB, as for all others.
     pub http2_frame_max: Option<u32>,
-    /// Where the buffers of connections and requests are reserved. Without memory, the listener counts as full.
-    pub memory: Arc<dyn BufferMemory>,
+    /// The connections of all ports of the process.
+    pub pool: Arc<ConnectionPool>,
     /// Whether all routes reserve memory for the bodies that they read.
     pub routes_reserve_bodies: bool,
     /// How connections are encrypted.
@@ -137,10 +93,9 @@ impl Default for ServerOptions {
             keepalive_interval: Duration::from_secs(30),
             keepalive_timeout: Duration::from_secs(30),
             streams_max: 200,
-            http1_buffer_max: HTTP1_BUFFER_MAX,
             http2_window: HTTP2_WINDOW,
             http2_frame_max: None,
-            memory: Arc::new(Uncounted),
+            pool: Arc::default(),
             routes_reserve_bodies: false,
             tls: Tls::default(),
             hosts: None,
@@ -151,10 +106,10 @@ impl Default for ServerOptions {
     }
 }
 
-/// Raises the limit on open files to the maximum that the system allows. Returns how many connections each of
-/// `listeners` may have so that all together stay below it.
+/// Raises the limit on open files to the maximum that the system allows. Returns how many of them the connections of
+/// all ports may have.
 #[must_use]
-pub fn connections_per_listener(listeners: usize) -> usize {
+pub fn connection_files_max() -> usize {
     let before = getrlimit(Resource::Nofile);
     let raised = raise(before);
     if raised != before
@@ -163,8 +118,8 @@ pub fn connections_per_listener(listeners: usize) -> usize {
         warn!(%error, limit = before.current, "the limit on open files cannot be raised");
     }
     let limit = getrlimit(Resource::Nofile).current;
-    let connections = share(limit, listeners);
-    debug!(?limit, connections_per_port = connections, "open files");
+    let connections = share(limit);
+    debug!(?limit, connections, "open files");
     connections
 }
 
@@ -174,11 +129,11 @@ fn raise(limit: Rlimit) -> Rlimit {
     Rlimit { current, maximum: limit.maximum }
 }
 
-fn share(limit: Option<u64>, listeners: usize) -> usize {
+fn share(limit: Option<u64>) -> usize {
     let Some(limit) = limit else { return usize::MAX };
     let reserved = RESERVED_MIN.max(limit / RESERVED_PART);
-    let connections = usize::try_from(limit.saturating_sub(reserved)).unwrap_or(usize::MAX);
-    (connections / listeners.max(1)).max(1)
+    // Under a tiny limit, connections still get a part.
+    usize::try_from(limit.saturating_sub(reserved).max(limit / RESERVED_PART)).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -197,9 +152,9 @@ mod tests {
 
     #[test]
     fn all_connections_together_leave_room_for_files() {
-        assert_eq!(share(Some(1024), 4), 192);
-        assert_eq!(share(Some(65_536), 2), 24_576);
-        assert_eq!(share(Some(100), 4), 1, "hopeless, but not closed");
-        assert_eq!(share(None, 4), usize::MAX);
+        assert_eq!(share(Some(1024)), 768);
+        assert_eq!(share(Some(65_536)), 49_152);
+        assert_eq!(share(Some(100)), 25, "hopeless, but not closed");
+        assert_eq!(share(None), usize::MAX);
     }
 }

@@ -2,6 +2,7 @@
 
 mod buffers;
 mod clients;
+mod closing;
 mod refusals;
 mod streams;
 mod tls;

@@ -21,7 +21,7 @@ const MANY: usize = 400;
 const SMALL: usize = 60;
 
 /// A connection that has sent `bytes`, if any.
-async fn client(server: &Server, bytes: &str) -> TcpStream {
+pub(super) async fn client(server: &Server, bytes: &str) -> TcpStream {
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.write_all(bytes.as_bytes()).await.unwrap();
     stream
@@ -36,7 +36,7 @@ pub(super) async fn to_end(mut stream: TcpStream) -> (String, u64) {
 }
 
 /// The status of the answer that comes.
-async fn status(stream: &mut TcpStream) -> String {
+pub(super) async fn status(stream: &mut TcpStream) -> String {
     let mut start = [0; 12];
     stream.read_exact(&mut start).await.unwrap();
     String::from_utf8_lossy(&start).trim_start_matches("HTTP/1.1 ").to_owned()
@@ -49,7 +49,7 @@ async fn connect_from(last: u8, to: SocketAddr) -> TcpStream {
     socket.connect(to).await.unwrap()
 }
 
-fn hello() -> Router {
+pub(super) fn hello() -> Router {
     Router::new().route("/", get("hello"))
 }
 
@@ -81,7 +81,7 @@ impl Gated {
     }
 }
 
-const GET: &str = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+pub(super) const GET: &str = "GET / HTTP/1.1\r\nhost: x\r\n\r\n";
 const WAIT: &str = "GET /wait HTTP/1.1\r\nhost: x\r\n\r\n";
 
 #[tokio::test(start_paused = true)]
@@ -158,7 +158,9 @@ async fn many_silent_connections_keep_nobody_out() {
         let answer = fetch(server.address, "/").await;
         assert!(answer.ends_with("hello"), "{answer}");
     }
-    assert!(server.count("open{listener=\"test\"}") <= SMALL as u64);
+    while server.count("open{listener=\"test\"}") > SMALL as u64 {
+        sleep(Duration::from_millis(10)).await;
+    }
     assert!(server.count("evicted_total{listener=\"test\"}") >= (MANY - SMALL) as u64);
     // The oldest went first, the youngest is still there.
     assert_eq!(to_end(silent.remove(0)).await.0, "");

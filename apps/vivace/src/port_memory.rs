@@ -1,0 +1,134 @@
+//! The memory of all ports: how much their connections and requests may have, and how much of it they keep when other
+//! work needs it.
+//! Does not own: what a connection takes, and which one is closed (vivace-runtime).
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use vivace_memory::{Governor, Part, Permit};
+use vivace_model::ByteSize;
+use vivace_runtime::{BufferMemory, ConnectionPool, connection_files_max};
+
+/// Ports always get one N-th of the limit, so that queries cannot keep senders out. That is a quarter of what the budget
+/// leaves to the allocator.
+const CERTAIN_ONE_IN: u64 = 32;
+/// Ports never borrow the last N-th of the budget. The kernel charges their sockets to the container, too.
+const UNBORROWED_ONE_IN: usize = 16;
+
+/// The connections of this process. Idle ones are closed when other work lacks their memory.
+pub(crate) fn connection_pool(governor: &Arc<Governor>) -> Arc<ConnectionPool> {
+    let memory = PortMemory::new(governor);
+    let certain = memory.certain;
+    let pool = Arc::new(ConnectionPool::new(Box::new(memory), connection_files_max()));
+
+    // The pool has the governor, so a strong reference would keep both for ever.
+    let weak_pool = Arc::downgrade(&pool);
+    governor.register_connections(move |bytes| {
+        if let Some(pool) = weak_pool.upgrade() {
+            pool.release(bytes, certain);
+        }
+    });
+    pool
+}
+
+#[derive(Debug)]
+struct PortMemory {
+    governor: Arc<Governor>,
+    permit: Mutex<Permit>,
+    /// Bytes that are never refused.
+    certain: usize,
+    /// Whether only senders use the memory of this process. Then their connections may borrow what is set aside for
+    /// their requests. In other processes, that would starve the caches.
+    borrows: bool,
+}
+
+impl PortMemory {
+    fn new(governor: &Arc<Governor>) -> Self {
+        let shares = governor.shares();
+        Self {
+            governor: Arc::clone(governor),
+            permit: Mutex::new(governor.empty(Part::Connections)),
+            certain: ByteSize(shares.limit().bytes.0 / CERTAIN_ONE_IN).as_usize(),
+            borrows: Part::ALL
+                .into_iter()
+                .all(|part| part == Part::InFlight || shares.of(part).guaranteed == 0),
+        }
+    }
+}
+
+impl BufferMemory for PortMemory {
+    fn resize(&self, bytes: usize) -> usize {
+        let mut permit = self.permit.lock();
+        if self.borrows {
+            let budget = self.governor.shares().budget();
+            let others = self.governor.total() - permit.bytes();
+            let unused = (budget - budget / UNBORROWED_ONE_IN).saturating_sub(others);
+            permit.force_resize(bytes.min(unused.max(self.certain)));
+            return permit.bytes();
+        }
+
+        // At the ceiling, connections are evicted. The governor would count that as refused work.
+        let bytes = bytes.min(self.governor.shares().of(Part::Connections).ceiling.max(self.certain));
+        if bytes <= self.certain || permit.resize(bytes).is_err() {
+            let kept = permit.bytes().max(self.certain);
+            permit.force_resize(bytes.min(kept));
+        }
+        permit.bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_runtime::Environment;
+
+    use super::*;
+    use crate::memory::share_out;
+    use crate::settings::Settings;
+    use crate::stages::STAGES;
+
+    /// The ports of a process with this limit and one stage, or all. They give back what they are asked for.
+    fn ports(stage: Option<&str>, limit: &str) -> Arc<PortMemory> {
+        let stages = STAGES.iter().copied().filter(|spec| stage.is_none_or(|name| name == spec.name));
+        let variables = [
+            ("VIVACE_KAFKA_BROKERS", stage.map_or("", |_| "kafka:9092")),
+            ("VIVACE_LISTEN_IP", "127.0.0.1"),
+            ("VIVACE_MEMORY_LIMIT", limit),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let (settings, _) = Settings::load(Environment::new(variables)).unwrap();
+        let (_, governor) = share_out(settings, &Vec::from_iter(stages));
+
+        let ports = Arc::new(PortMemory::new(&governor));
+        let asked = Arc::clone(&ports);
+        governor.register_connections(move |bytes| {
+            asked.resize(asked.governor.used(Part::Connections).saturating_sub(bytes));
+        });
+        ports
+    }
+
+    #[test]
+    fn the_charts_distributor_lends_its_memory_to_connections_and_takes_it_back_for_requests() {
+        let ports = ports(Some("distributor"), "400MiB");
+        let governor = &ports.governor;
+        assert_eq!(ports.resize(1 << 30) >> 20, 290);
+
+        let usual = governor.reserve(Part::InFlight, 64 << 20).unwrap();
+        assert!(governor.total() <= governor.shares().budget());
+        drop(usual);
+        let _largest = governor.reserve(Part::InFlight, governor.most(Part::InFlight)).unwrap();
+        assert!(governor.total() <= governor.shares().budget());
+    }
+
+    #[test]
+    fn connections_and_queries_do_not_keep_each_other_out() {
+        let ports = ports(None, "300MiB");
+        let governor = &ports.governor;
+        let ceiling = governor.shares().of(Part::Connections).ceiling;
+        assert_eq!(ports.resize(ceiling), ceiling);
+        assert_eq!(ports.resize(ceiling + 1), ceiling);
+
+        let _query = governor.reserve(Part::Answers, governor.most(Part::Answers)).unwrap();
+        assert!(governor.used(Part::Connections) < ceiling);
+        assert_eq!(ports.resize(ports.certain), ports.certain);
+    }
+}
