@@ -86,8 +86,8 @@ mod tests {
     use crate::settings::Settings;
     use crate::stages::STAGES;
 
-    /// The ports of a process with this limit and one stage, or all. They give back what they are asked for.
-    fn ports(stage: Option<&str>, limit: &str) -> Arc<PortMemory> {
+    /// The ports of a process with this limit and one stage, or all. Idle ones give back what they are asked for.
+    fn ports(stage: Option<&str>, limit: &str, are_idle: bool) -> Arc<PortMemory> {
         let stages = STAGES.iter().copied().filter(|spec| stage.is_none_or(|name| name == spec.name));
         let variables = [
             ("VIVACE_KAFKA_BROKERS", stage.map_or("", |_| "kafka:9092")),
@@ -101,14 +101,16 @@ mod tests {
         let ports = Arc::new(PortMemory::new(&governor));
         let asked = Arc::clone(&ports);
         governor.register_connections(move |bytes| {
-            asked.resize(asked.governor.used(Part::Connections).saturating_sub(bytes));
+            if are_idle {
+                asked.resize(asked.governor.used(Part::Connections).saturating_sub(bytes));
+            }
         });
         ports
     }
 
     #[test]
     fn the_charts_distributor_lends_its_memory_to_connections_and_takes_it_back_for_requests() {
-        let ports = ports(Some("distributor"), "400MiB");
+        let ports = ports(Some("distributor"), "400MiB", true);
         let governor = &ports.governor;
         assert_eq!(ports.resize(1 << 30) >> 20, 290);
 
@@ -120,8 +122,18 @@ mod tests {
     }
 
     #[test]
+    fn requests_get_no_memory_that_busy_connections_still_use() {
+        let ports = ports(Some("distributor"), "400MiB", false);
+        ports.resize(1 << 30);
+
+        let _first = ports.governor.reserve(Part::InFlight, 16 << 20).unwrap();
+        let refusal = ports.governor.reserve(Part::InFlight, 16 << 20).unwrap_err();
+        assert!(!refusal.never && ports.governor.used(Part::InFlight) == 16 << 20);
+    }
+
+    #[test]
     fn connections_and_queries_do_not_keep_each_other_out() {
-        let ports = ports(None, "300MiB");
+        let ports = ports(None, "300MiB", true);
         let governor = &ports.governor;
         let ceiling = governor.shares().of(Part::Connections).ceiling;
         assert_eq!(ports.resize(ceiling), ceiling);

@@ -146,7 +146,7 @@ fn check(settings: &Settings, stages: Stages, demo: bool) -> Result<()> {
         );
     }
     if let [stage] = stages {
-        settings.require_named_ports(stage.serves_grpc, (stage.own_ports)(settings) > 0)?;
+        settings.require_named_ports(stage.serves_grpc, stage.phase == Phase::Intake)?;
     }
     if settings.log().is_kafka() && stages.iter().any(|stage| stage.serves_grpc) {
         settings.require_reachable()?;

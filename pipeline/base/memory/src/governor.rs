@@ -189,8 +189,11 @@ impl Governor {
         {
             fit = self.try_take(part, bytes, place);
         }
-        if self.close_connections_for(part, fit) && fit.is_err() {
-            fit = self.try_take(part, bytes, place);
+        if self.close_connections_for(part, fit) {
+            fit = match fit {
+                Ok(()) => self.undo_if_lent(part, bytes),
+                Err(_) => self.try_take(part, bytes, place),
+            };
         }
         fit
     }

@@ -36,7 +36,7 @@ impl Governor {
         let lacking = match fit {
             _ if matches!(part, Part::Caches | Part::Connections) => 0,
             Err(Fit::Budget(lacking)) => lacking,
-            // A guarantee is granted even if connections have borrowed it.
+            // A guarantee fits even if connections have borrowed it.
             Ok(()) => self.total().saturating_sub(self.shares.budget()),
             Err(_) => 0,
         };
@@ -44,5 +44,17 @@ impl Governor {
             close(lacking);
         }
         lacking > 0
+    }
+
+    /// Takes a grant back if connections have borrowed its memory, and are too busy to return it.
+    pub(super) fn undo_if_lent(&self, part: Part, bytes: usize) -> Result<(), Fit> {
+        let mut state = self.state.lock();
+        let lacking = state.total().saturating_sub(self.shares.budget());
+        let has_borrowed = state.used(Part::Connections) > self.shares.of(Part::Connections).ceiling;
+        if lacking == 0 || !has_borrowed {
+            return Ok(());
+        }
+        state.release(part, bytes);
+        Err(Fit::Budget(lacking))
     }
 }

@@ -22,7 +22,7 @@ use super::activity::Activity;
 const CLOSING_MAX: usize = 256;
 /// They get at most one N-th of the file descriptors.
 const CLOSING_FILES_ONE_IN: usize = 8;
-/// Memory of evicted connections that may still be in use before requests are refused. New connections wait at half of
+/// Memory of evicted connections that may still be in use before work is refused. New connections wait at half of
 /// it.
 const CLOSING_BYTES_MAX: usize = 24 << 20;
 /// The first connections of a port do not wait for a flood at another port, and may have large buffers.
@@ -145,7 +145,9 @@ impl ConnectionPool {
     pub fn release(&self, bytes: usize, kept_bytes: usize) {
         let mut state = self.state.lock();
         let spare = state.open_bytes.saturating_sub(kept_bytes);
-        state.evict(bytes.min(spare), |_| true);
+        if state.closing_bytes() <= CLOSING_BYTES_MAX {
+            state.evict(bytes.min(spare), |_| true);
+        }
         self.memory.resize(state.open_bytes);
     }
 
