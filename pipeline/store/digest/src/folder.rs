@@ -187,10 +187,7 @@ impl DigestFolder {
     }
 
     async fn delete_file(&self, path: &Path) -> Result<(), DigestError> {
-        match self.store.delete(path).await {
-            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(DigestError::store(path, error)),
-        }
+        self.store.delete(path).await.map_err(|error| DigestError::store(path, error))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt};
+use object_store::{ObjectStore, ObjectStoreExt};
 use tracing::warn;
 use vivace_model::causes;
 
@@ -19,7 +19,7 @@ pub async fn delete_files(store: &Arc<dyn ObjectStore>, files: Vec<Path>) -> Vec
         let store = Arc::clone(store);
         async move {
             match store.delete(&path).await {
-                Ok(()) | Err(Error::NotFound { .. }) => Ok(path),
+                Ok(()) => Ok(path),
                 Err(error) => Err((path, error)),
             }
         }

@@ -148,10 +148,7 @@ impl Files {
 
     /// One attempt to delete an object that is not needed any more.
     pub(crate) async fn delete_once(&self, path: &Path) -> Result<(), Error> {
-        match answered(self.store.delete(path)).await {
-            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(error),
-        }
+        answered(self.store.delete(path)).await
     }
 }
 

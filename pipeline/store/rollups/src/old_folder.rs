@@ -48,10 +48,7 @@ impl OldRollupFolder {
     pub async fn delete(&self) -> Result<(), DigestError> {
         // The catalog goes first. A merge that ends later finds its inputs gone, and deletes its output.
         let path = self.files.catalog_path();
-        match self.store.delete(&path).await {
-            Ok(()) | Err(Error::NotFound { .. }) => {}
-            Err(error) => return Err(DigestError::store(&path, error)),
-        }
+        self.store.delete(&path).await.map_err(|error| DigestError::store(&path, error))?;
 
         for id in self.files.files().await? {
             self.files.delete(id).await?;

@@ -135,10 +135,7 @@ impl SavedFile {
     /// # Errors
     /// If the store does not answer.
     pub async fn delete(&self, store: &dyn ObjectStore) -> Result<()> {
-        match store.delete(&self.path()).await {
-            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
+        Ok(store.delete(&self.path()).await?)
     }
 }
 

@@ -1,8 +1,8 @@
 //! A small value that several processes change by compare-and-swap, as numbered JSON files that have a checksum.
 //! Owns: finding the newest version, conflicts, the fallback after damage, and when old versions go.
 //! Does not own: what the value means, and whom to tell of damage.
-//! Guarantee: of two processes that store the next version at once, only one succeeds. The value is that of the newest
-//! version, or [`Document::damage`] says that it may not be.
+//! Guarantee: of two processes that store different next versions at once, only one succeeds. The value is that of the
+//! newest version, or [`Document::damage`] says that it may not be.
 
 mod files;
 #[cfg(test)]

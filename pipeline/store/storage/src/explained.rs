@@ -1,6 +1,7 @@
 //! An object store whose errors say in one short line what is wrong, and what to do if they will last.
 //! Owns: the text of each error. Does not own: which problems last (`lasting_problem`).
-//! Guarantee: an error keeps its kind, with one exception: no file counts as missing because its bucket is.
+//! Guarantee: an error keeps its kind, with two exceptions. No file counts as missing because its bucket is. And deleting
+//! a missing file succeeds, as in S3: Google and Azure answer 404 if a deletion is repeated after its answer was lost.
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -99,6 +100,11 @@ pub struct NamedUrl {
 impl StoreHooks for NamedUrl {
     fn observe(&self, _: RequestKind) -> Option<Box<dyn RequestObserver>> {
         Some(Box::new(self.clone()))
+    }
+
+    /// Only this decorator can tell a missing file from a missing bucket.
+    fn deletes_idempotently(&self) -> bool {
+        true
     }
 }
 

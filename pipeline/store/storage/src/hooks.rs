@@ -9,7 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{
     Attributes, CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
@@ -17,6 +17,9 @@ use object_store::{
 };
 
 use crate::listing;
+
+/// Maximum number of files in one batch of deletions. S3 takes as many in one request.
+const DELETED_AT_ONCE: usize = 1000;
 
 /// A store that forwards to another one, and calls the hooks `H`.
 #[derive(Debug)]
@@ -35,6 +38,11 @@ pub(crate) trait StoreHooks: fmt::Debug + Send + Sync + 'static {
 
     /// Changes the tags and attributes of a file that is about to be written.
     fn label(&self, _: &mut TagSet, _: &mut Attributes) {}
+
+    /// Whether a file counts as deleted if the observer leaves its error as "not found".
+    fn deletes_idempotently(&self) -> bool {
+        false
+    }
 
     /// Reads ranges of a file.
     async fn get_ranges(
@@ -91,6 +99,23 @@ fn begin(hooks: &dyn StoreHooks, kind: RequestKind) -> Request {
     Request(hooks.observe(kind))
 }
 
+/// Deletes files. Stores return the results in the order of the paths.
+fn delete_batch(
+    store: &dyn ObjectStore,
+    hooks: &dyn StoreHooks,
+    paths: Vec<Path>,
+) -> BoxStream<'static, Result<Path>> {
+    let mut request = begin(hooks, RequestKind::Delete);
+    let results = store.delete_stream(stream::iter(paths.clone()).map(Ok).boxed());
+    let is_idempotent = hooks.deletes_idempotently();
+
+    let end = move |(result, path)| match request.end(None, result) {
+        Err(Error::NotFound { .. }) if is_idempotent => Ok(path),
+        result => result,
+    };
+    results.zip(stream::iter(paths)).map(end).boxed()
+}
+
 impl<H> HookedStore<H> {
     pub(crate) fn with_hooks(inner: Arc<dyn ObjectStore>, hooks: H) -> Self {
         Self { inner, hooks: Arc::new(hooks) }
@@ -127,7 +152,10 @@ impl<H: StoreHooks> ObjectStore for HookedStore<H> {
     }
 
     fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        begin(&*self.hooks, RequestKind::Delete).end_each(None, self.inner.delete_stream(paths))
+        let inner = Arc::clone(&self.inner);
+        let hooks = Arc::clone(&self.hooks);
+        let batches = paths.try_chunks(DELETED_AT_ONCE).map_err(|failed| failed.1);
+        batches.map_ok(move |batch| delete_batch(&*inner, &*hooks, batch)).try_flatten().boxed()
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {

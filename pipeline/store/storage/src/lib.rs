@@ -7,11 +7,14 @@
 //! [`Document`], a value that several processes change, and [`watch`], the layout of those about incidents;
 //! [`redactions`], the files of their journal.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
+//! Guarantee: a store that was opened here repeats any request whose connection breaks, and deletes idempotently. A
+//! repeated conditional write may be refused because of its own first attempt, so the file says who has won.
 
 mod address;
 mod answer;
 mod cache;
 mod conditional_writes;
+mod credentials;
 mod document;
 mod explained;
 mod health;
@@ -25,6 +28,8 @@ pub mod redactions;
 mod remote;
 mod requests;
 mod tagged;
+#[cfg(test)]
+mod tests;
 mod transfer;
 mod variables;
 pub mod watch;

@@ -4,7 +4,7 @@
 //! Does not own: what is listed, which the library reads.
 
 use object_store::Error;
-use object_store::client::{HttpError, HttpErrorKind, HttpResponse};
+use object_store::client::{HttpError, HttpErrorKind};
 
 /// How the names of the root element begin in S3 and Google's storage, and in Azure's. Not `ListAllMyBucketsResult`.
 const ROOTS: [&str; 2] = ["ListBucket", "EnumerationResults"];
@@ -16,21 +16,15 @@ const HEAD_BYTES: usize = 1024;
 #[error("the answer is no listing of a bucket")]
 pub(crate) struct NoListing;
 
-/// Returns the answer, if it is a listing or an error of the server.
+/// Checks that the body of a successful answer is a listing.
 ///
 /// # Errors
-/// With [`NoListing`] as the source, and if the answer breaks off.
-pub(crate) async fn checked(answer: HttpResponse) -> Result<HttpResponse, HttpError> {
-    if !answer.status().is_success() {
-        return Ok(answer);
-    }
-    let (head, body) = answer.into_parts();
-    let body = body.bytes().await?;
+/// With [`NoListing`] as the source.
+pub(crate) fn check(body: &[u8]) -> Result<(), HttpError> {
     let start = String::from_utf8_lossy(&body[..body.len().min(HEAD_BYTES)]);
-    if ROOTS.iter().any(|root| start.contains(root)) {
-        Ok(HttpResponse::from_parts(head, body.into()))
-    } else {
-        Err(HttpError::new(HttpErrorKind::Decode, NoListing))
+    match ROOTS.iter().any(|root| start.contains(root)) {
+        true => Ok(()),
+        false => Err(HttpError::new(HttpErrorKind::Decode, NoListing)),
     }
 }
 
@@ -47,18 +41,16 @@ pub(crate) fn failure(error: Error) -> Error {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn only_listings_are_listings() {
-        let check = async |body: &str| checked(HttpResponse::new(body.to_owned().into())).await;
+    #[test]
+    fn only_listings_are_listings() {
         for listing in [
             "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"x\"><Name>traces</Name></ListBucketResult>",
             "\u{feff}<?xml version=\"1.0\"?><EnumerationResults><Blobs/></EnumerationResults>",
         ] {
-            let answer = check(listing).await.unwrap();
-            assert_eq!(answer.into_body().bytes().await.unwrap(), listing);
+            assert!(check(listing.as_bytes()).is_ok(), "{listing}");
         }
         for other in ["", "<!doctype html><html></html>", "<ListAllMyBucketsResult/>", "{}"] {
-            let error = check(other).await.unwrap_err();
+            let error = check(other.as_bytes()).unwrap_err();
             assert!(error.to_string().contains("no listing"), "{other}: {error}");
         }
     }

@@ -16,11 +16,12 @@ use reqwest::Url;
 use vivace_model::{SettingError, has_credentials};
 
 use crate::address::{LOCAL_FOLDER, STORAGE_URL, folder_of, local, variables_of};
+use crate::credentials;
 use crate::explained::ExplainedStore;
 use crate::remote::RemoteStore;
 use crate::requests::{CountingConnector, StoreRequests};
 use crate::tagged::TaggedStore;
-use crate::variables::{AWS, AZURE, Cloud, GOOGLE, Variable, check_aws_credentials, has_any, of_process};
+use crate::variables::{AWS, AZURE, Cloud, GOOGLE, Variable, of_process};
 
 /// How often a request is repeated before its error comes out, and for how long. Stages try again by themselves, for
 /// ever; a request that took minutes to fail would keep them from noticing that the store is down, and from stopping.
@@ -146,8 +147,8 @@ fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<d
     let built = match scheme {
         ObjectStoreScheme::AmazonS3 => {
             let variables = of(AWS)?;
-            if let Err(problem) = check_aws_credentials(&variables)
-                && !has_any(&variables, &["AWS_SKIP_SIGNATURE"])
+            if let Err(problem) = credentials::check_aws(&variables)
+                && !credentials::is_anonymous(&variables)
             {
                 return Err(StorageError::Settings(format!(
                     "{url_name} is in S3, but {problem}; for a bucket that is open to all AWS_SKIP_SIGNATURE=true"
@@ -169,7 +170,10 @@ fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<d
             }
         }
         ObjectStoreScheme::MicrosoftAzure => {
-            built!(MicrosoftAzureBuilder::new(), url, of(AZURE)?, client).map(shared)
+            let variables = of(AZURE)?;
+            credentials::check_azure(&variables)
+                .map_err(|problem| StorageError::Settings(format!("{url_name} is in Azure, but {problem}")))?;
+            built!(MicrosoftAzureBuilder::new(), url, variables, client).map(shared)
         }
         _ => return Err(StorageError::Settings(unknown(url_name, url))),
     };
@@ -192,7 +196,7 @@ fn opening(url_name: &str, url: &str) -> String {
 pub fn aws_credentials(region: &str) -> Result<AwsCredentialProvider> {
     let client = Client::default();
     let mut variables = AWS.select(&client.variables).map_err(StorageError::Settings)?;
-    check_aws_credentials(&variables).map_err(|problem| StorageError::Settings(problem.to_owned()))?;
+    credentials::check_aws(&variables).map_err(StorageError::Settings)?;
     // With S3 Express, the library requires the name of a real bucket.
     variables.retain(|(name, _)| !name.eq_ignore_ascii_case("AWS_S3_EXPRESS"));
     // The library has credentials only as a part of a store. This one gets no request.

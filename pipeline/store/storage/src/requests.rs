@@ -1,7 +1,7 @@
 //! Counts requests to a store of a cloud as its provider does: each attempt, each part of an upload, and each page of a
 //! listing.
-//! Owns: which request is which operation. The few for credentials count, too. Answers to listings are checked on their
-//! way (`listing`).
+//! Owns: which request is which operation. The few for credentials count, too. On their way, answers to listings are
+//! checked (`listing`), and a broken connection becomes an error after which the library repeats the request.
 //! Does not own: what a single read cost ([`vivace_compute::ReadCosts`]), and folders, which nobody bills.
 
 use std::io;
@@ -22,7 +22,7 @@ use crate::answer::STATUS;
 use crate::listing;
 
 const LIST: &str = "list";
-const DELETE: &str = "delete";
+const GET: &str = "get";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OperationLabel {
@@ -71,13 +71,7 @@ impl HttpService for CountingClient {
     async fn call(&self, request: HttpRequest) -> std::result::Result<HttpResponse, HttpError> {
         let operation = operation(request.method(), request.uri().query().unwrap_or_default());
         self.requests.count(operation);
-        let answer = match self.client.execute(request).await {
-            // The library repeats a deletion after a 5xx or a closed connection, but not after a reset.
-            Err(error) if operation == DELETE && error.kind() == HttpErrorKind::Interrupted => {
-                return Err(HttpError::new(HttpErrorKind::Request, error));
-            }
-            answer => answer?,
-        };
+        let answer = self.client.execute(request).await.map_err(repeatable)?;
 
         // The library repeats a request after any 5xx, in a backup for minutes. This answer never changes.
         let status = answer.status();
@@ -86,7 +80,26 @@ impl HttpService for CountingClient {
             let text = format!("{STATUS}{status}: {}", String::from_utf8_lossy(&body));
             return Err(HttpError::new(HttpErrorKind::Unknown, io::Error::other(text)));
         }
-        if operation == LIST { listing::checked(answer).await } else { Ok(answer) }
+        if operation == GET {
+            return Ok(answer);
+        }
+
+        // The library resumes a file that breaks off, but no other answer.
+        let (head, body) = answer.into_parts();
+        let body = body.bytes().await.map_err(|error| HttpError::new(HttpErrorKind::Request, error))?;
+        if operation == LIST && status.is_success() {
+            listing::check(&body)?;
+        }
+        Ok(HttpResponse::from_parts(head, body.into()))
+    }
+}
+
+/// Lets the library repeat a request whose connection was reset, as it does after a 5xx or a closed connection. By
+/// itself, it would not repeat a deletion or a conditional write.
+fn repeatable(error: HttpError) -> HttpError {
+    match error.kind() {
+        HttpErrorKind::Interrupted => HttpError::new(HttpErrorKind::Request, error),
+        _ => error,
     }
 }
 
@@ -95,11 +108,11 @@ fn operation(method: &Method, parameters: &str) -> &'static str {
     let any = |known: [&str; 2]| parameters.split('&').any(|parameter| known.contains(&parameter));
     match *method {
         Method::GET if any(["list-type=2", "comp=list"]) => LIST,
-        Method::GET => "get",
+        Method::GET => GET,
         Method::HEAD => "head",
-        Method::DELETE => DELETE,
+        Method::DELETE => "delete",
         // Many files at once.
-        Method::POST if any(["delete", "comp=batch"]) => DELETE,
+        Method::POST if any(["delete", "comp=batch"]) => "delete",
         // Uploads in parts begin and end with a POST, which costs as much as a PUT.
         _ => "put",
     }
@@ -107,8 +120,6 @@ fn operation(method: &Method, parameters: &str) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
-
     use object_store::aws::{AmazonS3, AmazonS3Builder};
     use object_store::path::Path;
     use object_store::{Error, ObjectStoreExt};
@@ -145,35 +156,6 @@ mod tests {
             .with_bucket_name("bucket")
             .build()
             .unwrap()
-    }
-
-    #[tokio::test]
-    async fn a_deletion_is_repeated_if_its_connection_is_reset() {
-        const DELETED: &str = "<DeleteResult><Deleted><Key>a</Key></Deleted></DeleteResult>";
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let requests = StoreRequests::default();
-        let store = store_at(&listener, &requests);
-
-        let server = async {
-            // Closing a socket that has unread data resets the connection.
-            let (mut first, _) = listener.accept().await.unwrap();
-            first.read_u8().await.unwrap();
-            drop(first);
-
-            let (mut second, _) = listener.accept().await.unwrap();
-            second.read_u8().await.unwrap();
-            let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{DELETED}", DELETED.len());
-            second.write_all(answer.as_bytes()).await.unwrap();
-            // The deletion ends the test.
-            pending::<()>().await;
-        };
-
-        let path = Path::from("a");
-        tokio::select! {
-            deleted = store.delete(&path) => deleted.unwrap(),
-            () = server => unreachable!("it never ends"),
-        }
-        assert_eq!(requests.requests.get_or_create(&OperationLabel { operation: DELETE }).get(), 2);
     }
 
     #[tokio::test]

@@ -6,16 +6,6 @@ use reqwest::Url;
 /// Name and value.
 pub(crate) type Variable = (String, String);
 
-/// Variables of which one says how to sign requests to AWS.
-const AWS_CREDENTIALS: [&str; 6] = [
-    "AWS_ACCESS_KEY_ID",
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    "AWS_METADATA_ENDPOINT",
-    "AWS_IMDSV1_FALLBACK",
-];
-
 /// How messages name the endpoint in the key of a Google service account.
 const GCS_BASE_URL: &str = "the service account's gcs_base_url";
 
@@ -76,9 +66,7 @@ impl Cloud {
 
     /// The library panics at a URL without a scheme, and refuses plain HTTP at each request unless it is allowed.
     fn check_urls(&self, variables: &[Variable]) -> Result<(), String> {
-        let allows_http = variables.iter().any(|(name, value)| {
-            is_one_of(name, self.allow_http) && is_one_of(value, &["1", "true", "on", "yes", "y"])
-        });
+        let allows_http = variables.iter().any(|(name, value)| is_one_of(name, self.allow_http) && is_on(value));
         let of_keys: Vec<_> = variables.iter().filter_map(url_in_service_account).collect();
         for (name, value) in variables.iter().chain(&of_keys) {
             let is_endpoint = is_one_of(name, self.endpoints);
@@ -122,21 +110,9 @@ fn url_in_service_account((name, value): &Variable) -> Option<Variable> {
     Some((GCS_BASE_URL.to_owned(), key["gcs_base_url"].as_str()?.to_owned()))
 }
 
-/// Without credentials the library would ask a metadata service that most networks do not have, at each request and for
-/// ever.
-pub(crate) fn check_aws_credentials(variables: &[Variable]) -> Result<(), &'static str> {
-    if has_any(variables, &AWS_CREDENTIALS) {
-        return Ok(());
-    }
-    Err(
-        "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE \
-         with AWS_ROLE_ARN, or AWS_CONTAINER_CREDENTIALS_FULL_URI; for the role of a virtual machine \
-         AWS_METADATA_ENDPOINT=http://169.254.169.254",
-    )
-}
-
-pub(crate) fn has_any(variables: &[Variable], names: &[&str]) -> bool {
-    variables.iter().any(|(name, _)| is_one_of(name, names))
+/// Whether the library takes the value of a switch for true.
+pub(crate) fn is_on(value: &str) -> bool {
+    is_one_of(value, &["1", "true", "on", "yes", "y"])
 }
 
 fn is_one_of(text: &str, known: &[&str]) -> bool {

@@ -146,10 +146,7 @@ impl Confirmation {
     }
 
     pub(super) async fn delete(store: &dyn ObjectStore) -> Result<()> {
-        match store.delete(&Path::from(RETENTION_CONFIRMATION_FILE)).await {
-            Err(Error::NotFound { .. }) => Ok(()),
-            deleted => deleted,
-        }
+        store.delete(&Path::from(RETENTION_CONFIRMATION_FILE)).await
     }
 
     /// Whether it is recent, and names the tenant's retention in `retentions`.

@@ -75,10 +75,7 @@ impl Claim {
 
     pub(super) async fn delete(store: &dyn ObjectStore) -> Result<()> {
         let path = Self::path();
-        match store.delete(&path).await {
-            Err(object_store::Error::NotFound { .. }) => Ok(()),
-            deleted => deleted.map_err(failed("delete", &path)),
-        }
+        store.delete(&path).await.map_err(failed("delete", &path))
     }
 
     fn encode(&self) -> Bytes {
