@@ -1,7 +1,11 @@
-//! `vivace import`: checks the age of the spans in files, then sends them as OTLP.
-//! Owns: the order of these steps, and the summary. Does not own: reading (`sources`), requests (`sender`).
+//! `vivace import`: checks the age of the spans in files, leaves out those that the server has, and sends the others as
+//! OTLP.
+//! Owns: the order of these steps, and the summary.
+//! Does not own: reading (`sources`), requests (`duplicates`, `sender`).
 
 mod cutoff;
+mod duplicates;
+mod query_api;
 mod sender;
 mod sources;
 
@@ -16,6 +20,7 @@ use tokio::sync::mpsc;
 use vivace_model::{Clock, SystemClock, counted};
 
 use self::cutoff::Cutoff;
+use self::duplicates::Duplicates;
 use self::sender::{Sender, Target};
 use self::sources::{Found, Sources};
 use crate::api::{Api, QUERY_API};
@@ -23,7 +28,7 @@ use crate::period::page_range;
 use crate::progress::Progress;
 use crate::terminal::Terminal;
 use crate::times::shown;
-use crate::{CODE_PARTIAL, Options, response};
+use crate::{CODE_PARTIAL, ENDPOINT_VARIABLE, Options, response};
 
 const MAY_REACH_LIMIT: &str = "these spans may take the server to its disk limit, which deletes the oldest traces, \
                                imported ones too. Its status page says what was deleted";
@@ -32,11 +37,14 @@ const MAY_REACH_LIMIT: &str = "these spans may take the server to its disk limit
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("json", |json| json.help("Print the summary as JSON")))]
 #[command(mut_arg("tenant", |tenant| tenant.help("Tenant, if multi-tenancy is on")))]
+// The variable may name the server that the spans come from, so `run` must know whether the option was given.
+#[command(mut_arg("endpoint", |endpoint| endpoint.env(None::<&str>)))]
 pub struct ImportOptions {
     /// Files, and folders with all below them that is not hidden; `-` is standard input.
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// URL of the port of OTLP over HTTP. Default: that of the server at --endpoint.
+    /// URL of the port of OTLP over HTTP. Default: that of the server at --endpoint, which is asked for the spans that
+    /// it has.
     #[arg(long, value_name = "URL")]
     to: Option<String>,
     /// Import even if spans are older than the retention or the disk limit allows, which then deletes them. Files are
@@ -48,10 +56,17 @@ pub struct ImportOptions {
 }
 
 pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
-    let ImportOptions { paths, to, allow_expired, options } = asked;
-    let (mut sources, api) = (Sources::list(&paths)?, Api::new(QUERY_API, &options)?);
-    let knows_page = to.is_none() || options.endpoint.is_some();
-    let target = Target::connect(&api, to, options).await?;
+    let ImportOptions { paths, to, allow_expired, mut options } = asked;
+    let is_endpoint_named = to.is_none() || options.endpoint.is_some();
+    options.endpoint = options.endpoint.or_else(|| std::env::var(ENDPOINT_VARIABLE).ok());
+
+    let mut sources = Sources::list(&paths)?;
+    let api = Api::new(QUERY_API, &options)?;
+    let target = Target::connect(&api, to, options.clone()).await?;
+    let queries = match is_endpoint_named {
+        true => Some(query_api::checked(api).await?),
+        false => query_api::of_target(&target, api, &options).await?,
+    };
     if target.limits.retention.is_none() {
         crate::print_error(
             "vivace: the server does not tell its retention, and may delete old spans at once",
@@ -60,11 +75,14 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
 
     let now = SystemClock.now();
     let cutoff = Cutoff::of(target.limits, sources.bytes(), now);
+    let mut range_of_file = None;
     if let Some(cutoff) = cutoff {
         sources.expired_before = cutoff.time(now).0;
         if !allow_expired {
             let found = sources.check()?;
             ensure!(found.expired == 0, "nothing was imported: {}", cutoff.refusal(&found));
+            // Several files may have copies of each other's spans, which only later queries find.
+            range_of_file = found.range().filter(|_| sources.is_one_file());
         }
     }
 
@@ -77,11 +95,22 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
     });
     let mut sender = Sender::new(&target, &progress);
     let stopped = |stored: usize| format!("the import stopped after {}", counted(stored, "span"));
-    let mut sent_bytes = 0;
-    while let Some(batch) = received.recv().await {
-        sent_bytes += batch.bytes() as u64;
-        sender.send(batch).await.inspect_err(|_| progress.clear()).with_context(|| stopped(sender.stored))?;
+    let mut duplicates = queries.as_ref().map(|api| Duplicates::new(api, &progress));
+    if let Some((duplicates, range)) = duplicates.as_mut().zip(range_of_file) {
+        duplicates.list_once(range).await.context("nothing was imported")?;
     }
+    let mut sent_bytes = 0;
+    while let Some(mut batch) = received.recv().await {
+        let send = async {
+            if let Some(duplicates) = &mut duplicates {
+                batch = duplicates.remove_from(batch).await?;
+            }
+            sent_bytes += batch.bytes() as u64;
+            sender.send(batch).await
+        };
+        Box::pin(send).await.inspect_err(|_| progress.clear()).with_context(|| stopped(sender.stored))?;
+    }
+    let duplicates = duplicates.map_or(0, |duplicates| duplicates.removed);
     let Sender { stored, rejected, .. } = sender;
     let found =
         reader.join().map_err(|_| anyhow!("reading panicked")).flatten().with_context(|| stopped(stored))?;
@@ -93,24 +122,27 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
         progress.warn(MAY_REACH_LIMIT);
     }
     drop(progress);
-    ensure!(stored > 0, "no spans were imported");
-    crate::print(&summary(&found, stored, rejected, api.json))?;
-    let page =
-        found.range().filter(|_| knows_page).and_then(|range| api.page(&["search"], &page_range(&range)));
+    ensure!(stored + duplicates > 0, "no spans were imported");
+    crate::print(&summary(&found, stored, rejected, duplicates, options.json))?;
+    let page = found.range().zip(queries).and_then(|(range, api)| api.page(&["search"], &page_range(&range)));
     if let Some(page) = page {
         crate::print_error(Terminal::of_stderr().note(page.as_str()).trim_end());
     }
     Ok(if found.problems + rejected > 0 { CODE_PARTIAL.into() } else { ExitCode::SUCCESS })
 }
 
-fn summary(found: &Found, stored: usize, rejected: usize, json: bool) -> String {
+fn summary(found: &Found, stored: usize, rejected: usize, duplicates: usize, json: bool) -> String {
     let Found { files, problems, expired, .. } = *found;
     let (start, end) = found.range().map(|range| (shown(range.start), shown(range.end))).unzip();
     if json {
         return response::json(&json!({"spans": stored, "files": files, "rejectedSpans": rejected,
-            "expiredSpans": expired, "problems": problems, "start": start, "end": end}));
+            "duplicateSpans": duplicates, "expiredSpans": expired, "problems": problems,
+            "start": start, "end": end}));
     }
     let mut out = format!("imported {} from {}\n", counted(stored, "span"), counted(files, "file"));
+    if duplicates > 0 {
+        out += &format!("left out {} that the server already has\n", counted(duplicates, "span"));
+    }
     for (count, what) in [(problems, "unreadable part"), (rejected, "rejected span")] {
         out.extend((count > 0).then(|| format!("left out {}\n", counted(count, what))));
     }

@@ -84,17 +84,22 @@ impl Target {
         };
         Ok(Self { api, request, limits })
     }
+
+    /// Where spans are sent.
+    pub(super) const fn url(&self) -> &Url {
+        self.request.url()
+    }
 }
 
 /// One process has a port of its own for OTLP. A gateway or an ingress takes spans at the address of the query API.
-async fn otlp_url(queries: &Api) -> Result<Url> {
+pub(super) async fn otlp_url(queries: &Api) -> Result<Url> {
     let request = queries.client.get("/api/status/receivers");
     let mut url = request.url().join("/")?;
     if url.port().is_some() {
         let response = request.send_unchecked().await.map_err(|error| queries.explain(error))?;
         let port = match response.error_for_status().and_then(|response| response.json::<Value>()) {
             Ok(ports) => ports["httpPort"].as_u64().and_then(|port| port.try_into().ok()),
-            // A token that may only write cannot ask.
+            // A gateway may have no route for the status.
             Err(_) => (url.port() == Some(3200)).then_some(PORT_DEFAULT),
         };
         url.set_port(port.or(url.port())).expect("an HTTP URL has a host");
@@ -135,6 +140,10 @@ impl<'a> Sender<'a> {
     }
 
     pub(super) async fn send(&mut self, batch: Batch) -> Result<()> {
+        if batch.spans() == 0 {
+            return Ok(());
+        }
+
         let Target { api, request, .. } = self.target;
         let mut waiting = vec![(batch.spans(), batch.finish())];
         while let Some((spans, body)) = waiting.pop() {

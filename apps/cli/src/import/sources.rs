@@ -1,6 +1,6 @@
 //! The files of an import: which they are, how old their spans are, and their spans in batches.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::mem::take;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileTypeExt;
@@ -77,6 +77,10 @@ impl Sources {
         Ok(())
     }
 
+    pub(super) const fn is_one_file(&self) -> bool {
+        self.files.len() == 1
+    }
+
     pub(super) fn bytes(&self) -> Option<u64> {
         self.files.iter().map(|(path, _)| file::size(path)).sum()
     }
@@ -107,12 +111,20 @@ impl Sources {
             found.problems += 1;
         }
 
+        let mut files_by_trace = HashMap::new();
         for (path, is_named) in &self.files {
             let report = file::read(path, progress, &mut |span| {
                 found.add(span, self.expired_before);
+                goes_on = allow_expired || found.expired == 0;
+
+                // Two files may have the same span in different formats. The server must have one, to name the other.
+                let is_in_other_file = files_by_trace.get(&span.trace_id).is_some_and(|file| *file != path);
+                if goes_on && (is_in_other_file || batch.bytes() >= BATCH_BYTES) {
+                    goes_on = send(take(&mut batch));
+                    files_by_trace.clear();
+                }
+                files_by_trace.insert(span.trace_id, path);
                 batch.add(span);
-                goes_on = (allow_expired || found.expired == 0)
-                    && (batch.bytes() < BATCH_BYTES || send(take(&mut batch)));
                 if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })?;
             if !goes_on {

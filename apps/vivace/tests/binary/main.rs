@@ -12,6 +12,7 @@ mod exports;
 mod flipped_bits;
 mod health;
 mod history;
+mod imports;
 mod large_spans;
 mod layout;
 mod manual;

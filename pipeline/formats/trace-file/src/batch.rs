@@ -55,7 +55,7 @@ fn text_under<'a>(key: &str, attribute: &'a [u8]) -> Option<Cow<'a, str>> {
 }
 
 /// The spans of a request that was validated, so that reading it cannot fail.
-pub(crate) fn spans_of(request: &[u8]) -> impl Iterator<Item = FileSpan<'_>> {
+pub fn spans_of(request: &[u8]) -> impl Iterator<Item = FileSpan<'_>> {
     let group = |message| Group::read(message, Parts::Last);
     view::resource_spans(request).flatten().flat_map(group).flat_map(move |resource| {
         resource.members().flat_map(group).flat_map(move |scope| {

@@ -24,7 +24,7 @@ mod unread;
 mod window;
 mod zip;
 
-pub use batch::{Batch, FileSpan};
+pub use batch::{Batch, FileSpan, spans_of};
 pub use contents::{Contents, EncodedTrace, TraceSummary};
 pub use layers::read;
 pub use limits::ReadLimits;

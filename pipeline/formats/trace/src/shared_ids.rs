@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use vivace_model::conventions::{CLIENT, SERVER};
 
-pub use self::separate::{id_number, separate};
+pub use self::separate::{id_number, separate, separated_id};
 
 const NONE: u32 = u32::MAX;
 

@@ -7,6 +7,10 @@ use vivace_proto::otlp::trace::{Span, TracesData};
 
 use super::SameId;
 
+/// The factor of new ids. It is odd, so that different ids stay different, and large, so that the results are far from
+/// sequential ids.
+const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+
 /// Gives each server span that shares its client's id a new id, and sets the parent ids by [`SameId`]. New ids are the
 /// same for each call.
 pub fn separate(trace: &mut TracesData) {
@@ -47,11 +51,15 @@ pub fn id_number(id: &[u8]) -> u64 {
     id.try_into().map_or(0, u64::from_be_bytes)
 }
 
+/// The id that [`separate`] gives a server that shares this one with its client, unless the trace has it already.
+#[must_use]
+pub const fn separated_id(shared: u64) -> u64 {
+    shared.wrapping_mul(FACTOR)
+}
+
 /// A new unique id, derived from `id`.
 fn unused(id: u64, used: &mut HashSet<u64>) -> u64 {
-    // Odd, so that different ids stay different; large, so that results are far from sequential ids.
-    const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
-    let mut own = id.wrapping_mul(FACTOR);
+    let mut own = separated_id(id);
     while own == 0 || !used.insert(own) {
         own = own.wrapping_add(FACTOR);
     }
