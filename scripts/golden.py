@@ -105,8 +105,10 @@ class Vivace:
         self.process.send_signal(how)
         self.process.wait(LIMIT_SECONDS)
 
-    def operate(self, *arguments):
-        subprocess.run([self.binary, *arguments], env=self.settings, check=True)
+    def operate(self, *arguments, codes=(0,)):
+        done = subprocess.run([self.binary, *arguments], env=self.settings, check=False)
+        if done.returncode not in codes:
+            done.check_returncode()
 
     def until(self, done):
         end = time.monotonic() + LIMIT_SECONDS
@@ -342,7 +344,8 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
         vivace.stop(signal.SIGTERM)
         vivace.operate("replay", "--partition", "0", "--since", "1h", "--reason", "a golden file")
         vivace.operate("replay", "--partition", "0", "--discard-old")
-        vivace.operate("redact", "--trace-id", trace_id(2), "--yes", "--grace", "0s")
+        # The stopped metrics-generator keeps its snapshots, and still needs the log.
+        vivace.operate("redact", "--trace-id", trace_id(2), "--yes", "--grace", "0s", codes=(0, 3))
         vivace.start("1h", more_settings=SETTLED)
         vivace.until(lambda: len(vivace.files("store/digests/*/0/*/*.digest")) > 0)
         vivace.until(lambda: vivace.has_counted_all_blocks(count_request(started)))

@@ -186,6 +186,14 @@ impl Log for MonitoredLog {
         self.inner.weaknesses(spec).await
     }
 
+    async fn close_segment(&self, topic: &str) -> Result<Vec<Offset>, LogError> {
+        self.inner.close_segment(topic).await
+    }
+
+    async fn delete_before(&self, topic: &str, ends: &[Offset]) -> Result<(), LogError> {
+        self.inner.delete_before(topic, ends).await
+    }
+
     fn record_limit(&self, topic: &str) -> Option<vivace_log::RecordLimit> {
         self.inner.record_limit(topic)
     }

@@ -281,6 +281,22 @@ impl Log for MemoryLog {
         Ok(Box::new(MemoryReader::new(Arc::clone(&self.shared), topic, partition, from, cuts)))
     }
 
+    async fn close_segment(&self, topic: &str) -> Result<Vec<Offset>, LogError> {
+        Ok(self.shared.state.lock().topic(topic)?.partitions.iter().map(|log| log.watermarks().end).collect())
+    }
+
+    async fn delete_before(&self, topic: &str, ends: &[Offset]) -> Result<(), LogError> {
+        for (partition, &end) in (0..).map(Partition).zip(ends) {
+            let mut state = self.shared.state.lock();
+            let groups = state.topic(topic)?.groups.values();
+            let commits = groups.map(|group| group.committed[partition.0 as usize].unwrap_or_default());
+            let floor = commits.fold(end, Offset::min);
+            drop(state);
+            self.handle().truncate(topic, partition, floor);
+        }
+        Ok(())
+    }
+
     async fn join(&self, topic: &str, group: &str) -> Result<Box<dyn Membership>, LogError> {
         let place = {
             let mut state = self.shared.state.lock();

@@ -26,7 +26,7 @@ use crate::run::in_paused_time;
 use crate::seeds::{caught, on_all_cores};
 
 /// What must happen in some seed. A simulation without it would find nothing.
-const EVENTS: [&str; 23] = [
+const EVENTS: [&str; 24] = [
     "start: done",
     "start: refused",
     "backup: done",
@@ -41,6 +41,7 @@ const EVENTS: [&str; 23] = [
     "move: killed",
     "move --delete: done",
     "redact: done",
+    "a redaction has purged the log",
     "replay --discard-old: done",
     "a partition was replayed",
     "a bit was flipped",

@@ -192,12 +192,23 @@ impl Checkpoints {
     /// Deletes files that nobody needs any more. What fails is left for the next time.
     pub(crate) async fn clean(&self) {
         let Ok(files) = self.files().await else { return };
-        for path in outdated(&files) {
+        self.delete(outdated(&files)).await;
+    }
+
+    /// Deletes the snapshots before this one, and returns whether all are gone.
+    pub(crate) async fn delete_snapshots_before(&self, sequence: u64) -> bool {
+        let earlier = self.list(SNAPSHOT).await.into_iter().filter(|earlier| *earlier < sequence);
+        self.delete(earlier.map(|earlier| self.path(SNAPSHOT, earlier)).collect()).await
+    }
+
+    async fn delete(&self, paths: Vec<Path>) -> bool {
+        for path in paths {
             if let Err(error) = answered(self.store.delete(&path)).await {
                 warn!(%path, %error, "old checkpoint not deleted");
-                return;
+                return false;
             }
         }
+        true
     }
 
     fn path(&self, kind: &str, sequence: u64) -> Path {

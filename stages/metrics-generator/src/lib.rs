@@ -126,7 +126,9 @@ impl MetricsGenerator {
     ) -> Self {
         let (commits, status, too_new) = (Commits::default(), Status::default(), watch::Sender::new(None));
         let restarts = Restarts::new(dependencies.readiness.clone());
-        let shared = Shared { config, topics, dependencies, receivers, commits, status, too_new, restarts };
+        let resets = parking_lot::Mutex::default();
+        let shared =
+            Shared { config, topics, dependencies, receivers, commits, status, too_new, restarts, resets };
         Self { shared: Arc::new(shared) }
     }
 
@@ -134,6 +136,19 @@ impl MetricsGenerator {
     pub fn status(&self) -> impl Fn() -> String + Clone + Send + Sync + 'static + use<> {
         let shared = Arc::clone(&self.shared);
         move || shared.status_json()
+    }
+
+    /// Returns a function for a redaction to call. Once the spans up to then are counted, all series restart, and the
+    /// snapshots with their labels are deleted.
+    pub fn resetter(&self) -> impl Fn() + Send + Sync + 'static + use<> {
+        let shared = Arc::clone(&self.shared);
+        move || {
+            let now = shared.dependencies.clock.now();
+            let mut resets = shared.resets.lock();
+            for slot in 0..shared.config.slots {
+                resets.extend((0..shared.receivers.len()).map(|receiver| ((slot, receiver), now)));
+            }
+        }
     }
 
     /// Takes part in the consumer group until `shutdown`. Cancel-safe: whoever runs a slot next goes on from its newest

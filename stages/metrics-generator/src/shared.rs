@@ -1,13 +1,15 @@
 //! What all slots of a metrics-generator share.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use vivace_log::{Commits, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
-use vivace_model::{Clock, Limits, Random};
+use vivace_model::{Clock, Limits, Random, UnixNanos};
 use vivace_runtime::{ReadinessCheck, Watched};
 
 use crate::checkpoints::Checkpoints;
@@ -51,6 +53,8 @@ pub(crate) struct Shared {
     pub(crate) commits: Commits,
     pub(crate) status: Status,
     pub(crate) restarts: Restarts,
+    /// By slot and receiver: the time of a redaction, after which the series are to restart.
+    pub(crate) resets: Mutex<BTreeMap<(u32, usize), UnixNanos>>,
     /// A slot whose checkpoints are too new for this version.
     pub(crate) too_new: watch::Sender<Option<TooNewSlot>>,
 }

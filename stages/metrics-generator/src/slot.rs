@@ -127,6 +127,7 @@ impl Slot {
         if state.sequence.is_multiple_of(STATUS_EVERY) {
             state = self.report(state).await;
         }
+        state = self.reset_after_redaction(state).await;
         if state.sequence >= self.next_snapshot {
             self.forget_handed_over(&mut state).await?;
             state = self.store_snapshot(state).await;
@@ -331,6 +332,23 @@ impl Slot {
             self.next_snapshot = state.sequence + SNAPSHOT_EVERY;
             self.restart_offsets = state.restart_offsets();
             self.checkpoints.clean().await;
+        }
+        state
+    }
+
+    /// Restarts all series once a redaction's spans are counted, because labels and span names may quote them. After a
+    /// failure, the next tick tries again.
+    async fn reset_after_redaction(&mut self, mut state: SlotState) -> SlotState {
+        let key = (self.number, self.receiver);
+        let redacted = self.shared.resets.lock().get(&key).copied();
+        let Some(redacted) = redacted.filter(|redacted| *redacted < state.at) else { return state };
+
+        state.reset_series();
+        self.next_snapshot = 0;
+        let state = self.store_snapshot(state).await;
+        if self.next_snapshot > 0 && self.checkpoints.delete_snapshots_before(state.sequence).await {
+            info!(slot = self.number, "all series restart after a redaction");
+            self.shared.resets.lock().retain(|slot, time| (*slot, *time) != (key, redacted));
         }
         state
     }

@@ -5,6 +5,7 @@ mod breaks;
 mod losses;
 mod messages;
 mod old_names;
+mod redaction;
 mod tenants;
 mod versions;
 

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use vivace_cli::PartlyDone;
 use vivace_ingester::{Dependencies, FAIL_POINTS, Ingester, Metrics, Random};
 use vivace_memory::{Claim, Demand, Limit, Part};
 use vivace_model::{ByteSize, counted};
-use vivace_operate::FolderRequests;
+use vivace_operate::{FolderRequests, LogPurge};
 use vivace_proto::internal::recent_server::RecentServer;
 use vivace_runtime::BoxError;
+use vivace_storage::redactions::RedactedTraces;
 
 use super::{LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, scale_all};
 use crate::settings::Settings;
@@ -95,8 +97,8 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     wiring.offers.recent = Some(recent);
 
     if wiring.embedded {
-        let requests = FolderRequests::flush(&wiring.settings.locations());
-        wiring.spawn(&INGESTER, |shutdown| run_without_successor(ingester, requests, shutdown));
+        let answer = answer_redactions(wiring, ingester.flusher());
+        wiring.spawn(&INGESTER, |shutdown| run_without_successor(ingester, answer, shutdown));
     } else {
         wiring.spawn(&INGESTER, |shutdown| ingester.run(shutdown));
     }
@@ -104,23 +106,39 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     Ok(())
 }
 
+/// Does what `vivace redact` cannot do while this process has the embedded log. It runs until it is dropped.
+fn answer_redactions(wiring: &Wiring, flush: impl Fn() + Send + Sync + 'static) -> BoxFuture<'static, ()> {
+    let locations = wiring.settings.locations();
+    let log = Arc::clone(&wiring.log);
+    let group = wiring.settings.ingester.group.clone();
+
+    Box::pin(async move {
+        let flush = |_| {
+            flush();
+            ready(Ok(()))
+        };
+        let purge = |traces: Vec<u8>| {
+            let purge = LogPurge { log: &*log, topics: &locations.log.topics, ingester_group: &group };
+            async move { Ok(purge.run(&RedactedTraces::decode(&traces)?).await?) }
+        };
+        let flushes = FolderRequests::flush(&locations);
+        let purges = FolderRequests::purge_log(&locations);
+        tokio::join!(flushes.answer(flush), purges.answer(purge));
+    })
+}
+
 /// On Kafka, the next owner of a partition stores what a shutdown leaves. The embedded log has no other reader, so the
 /// operator must learn that the data folder is still needed.
 async fn run_without_successor(
     ingester: Ingester,
-    requests: FolderRequests,
+    answer: BoxFuture<'static, ()>,
     shutdown: CancellationToken,
 ) -> Result<(), BoxError> {
     let undrained = ingester.undrained();
-    let flush = ingester.flusher();
-    let answer = requests.answer(|| {
-        flush();
-        ready(Ok(()))
-    });
     tokio::select! {
         biased;
         ended = ingester.run(shutdown) => ended?,
-        () = Box::pin(answer) => unreachable!("it answers until it is dropped"),
+        () = answer => unreachable!("it answers until it is dropped"),
     }
 
     match undrained.count() {

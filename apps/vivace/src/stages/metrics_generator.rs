@@ -11,6 +11,7 @@ use futures::FutureExt;
 use vivace_memory::{Claim, Demand, Part};
 use vivace_metrics_generator::{Dependencies, FAIL_POINTS, Metrics, MetricsGenerator};
 use vivace_model::{ByteSize, Clock, Random, SystemClock};
+use vivace_operate::FolderRequests;
 
 use super::{DryRun, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
 use crate::settings::Settings;
@@ -79,7 +80,20 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     let generator = MetricsGenerator::new(config, topics, process.multitenancy_enabled, dependencies)?;
     let pages = std::mem::take(&mut wiring.offers.admin);
     wiring.offers.admin = pages.merge(status_page(generator.status()));
-    wiring.spawn(&METRICS_GENERATOR, |shutdown| generator.run(shutdown));
+    let requests = wiring.embedded.then(|| FolderRequests::reset_series(&wiring.settings.locations()));
+    wiring.spawn(&METRICS_GENERATOR, |shutdown| async move {
+        let Some(requests) = requests else { return generator.run(shutdown).await };
+        let reset = generator.resetter();
+        let answer = requests.answer(|_| {
+            reset();
+            ready(Ok(()))
+        });
+        tokio::select! {
+            biased;
+            ended = generator.run(shutdown) => ended,
+            () = Box::pin(answer) => unreachable!("it answers until it is dropped"),
+        }
+    });
     Ok(())
 }
 

@@ -189,7 +189,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
         let answer = async {
             if let Some(requests) = &requests {
-                let refresh = || async { views.refresh_all().await.map(drop).map_err(Into::into) };
+                let refresh = |_| async { views.refresh_all().await.map(drop).map_err(Into::into) };
                 shutdown.run_until_cancelled(requests.answer(refresh)).await;
             }
         };

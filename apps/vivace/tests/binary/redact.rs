@@ -1,6 +1,7 @@
 //! `vivace redact` beside a running process.
 
 mod exact;
+mod files;
 
 use std::fs::File;
 use std::path::Path;
@@ -79,7 +80,9 @@ async fn once_it_has_ended_no_cache_answers_for_the_trace() {
 #[tokio::test]
 async fn if_the_process_does_not_confirm_it_says_until_when() {
     let data = timeout(LIMIT, Box::pin(stored())).await.unwrap();
-    // Stands for a process of an earlier version.
+    // This empties the log, which the process would be asked for, too.
+    run(data.path(), &["redact", "--trace-id", "ff", "--yes"]);
+    // Stands for a process that hangs.
     let lock = File::open(data.path().join("log/lock")).unwrap();
     lock.lock().unwrap();
     let earliest = SystemClock.now().as_secs() + 120;

@@ -6,7 +6,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use tokio::time::timeout;
-use vivace_model::{TenantId, causes};
+use vivace_model::{Offset, Partition, TenantId, causes};
 use vivace_operate::backup::{Backup, Copier, Destination, Keep, RestorePoint};
 use vivace_operate::commands::{self, Host, MoveOptions, RedactRequest, RestoreOptions};
 use vivace_operate::installation::Pairing;
@@ -137,13 +137,20 @@ impl Command<'_> {
             let redactor =
                 Redactor::new(site.bucket.clone(), BlockConfig::default(), RedactLimits::default());
             let tenant = tenant.filter(|_| !self.machine.has(Sabotage::RedactionsIgnoreTenants));
+            if self.machine.has(Sabotage::RedactionsEmptyTheLog) {
+                let log = self.settings.folder.log.handle();
+                for partition in (0..self.topics().partitions).map(Partition) {
+                    log.truncate(&self.topics().spans, partition, Offset(u64::MAX));
+                }
+            }
+
             let request = RedactRequest { site: &site, redactor, target, tenant };
             let outcome = Box::pin(request.run(self, "a simulation", async |_: &Redaction| Ok(()))).await?;
 
             if self.machine.has(Sabotage::RedactionsLeaveNoJournal) {
                 delete_all(&*self.settings.place.store, "redactions").await;
             }
-            Ok(Done { value: (), is_partial: outcome.backlog_error.is_some() })
+            Ok(Done { value: (), is_partial: !outcome.remnants.is_ok_and(|remnants| remnants.is_empty()) })
         };
         self.run("redact", &arguments, Box::pin(work)).await
     }

@@ -6,14 +6,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use object_store::ObjectStore;
+use tokio::time::sleep;
 use vivace_doubles::store::{Faults, FaultyStore};
+use vivace_log::local::SegmentFile;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_memory::Governor;
+use vivace_model::Partition;
 use vivace_operate::backup::{Backup, LogSource};
 use vivace_operate::commands::{Host, HostResult, MoveHost, RedactHost, RestoreHost};
 use vivace_operate::installation::{Moved, Site};
-use vivace_operate::{Bucket, ReplayLimits, Replayer};
+use vivace_operate::{Bucket, LogPurge, ReplayLimits, Replayer};
 use vivace_spans::BlockConfig;
+use vivace_storage::redactions::RedactedTraces;
 
 use super::machine::{GROUP, Machine};
 use super::place::{Settings, list};
@@ -170,6 +174,36 @@ impl RedactHost for Command<'_> {
     /// The ingester seals its blocks within seconds anyway.
     async fn ask_to_flush(&self) -> HostResult<()> {
         Ok(())
+    }
+
+    /// A server answers only for its own store. It commits within seconds what it has stored.
+    async fn ask_to_purge_log(&self, traces: &RedactedTraces) -> HostResult<bool> {
+        let Settings { folder, place } = self.settings;
+        if !Arc::ptr_eq(place, &folder.home()) {
+            return Ok(false);
+        }
+        sleep(STORED_AFTER).await;
+        if !self.machine.has(Sabotage::RedactionsKeepTheLog) {
+            LogPurge { log: &*folder.log, topics: self.topics(), ingester_group: GROUP }.run(traces).await?;
+        }
+        Ok(true)
+    }
+
+    async fn ask_to_reset_series(&self) -> HostResult<bool> {
+        Ok(false)
+    }
+
+    /// The log in memory counts as one segment.
+    fn segments(&self, topic: &str) -> HostResult<Vec<SegmentFile>> {
+        let log = self.settings.folder.log.handle();
+        let partitions = (0..self.topics().partitions).map(Partition);
+        let offsets: Vec<_> = partitions.map(|partition| log.watermarks(topic, partition)).collect();
+        if offsets.iter().all(|offsets| offsets.is_empty())
+            || self.machine.has(Sabotage::RedactionsKeepTheLog)
+        {
+            return Ok(Vec::new());
+        }
+        Ok(vec![SegmentFile { path: topic.into(), offsets, needed_by: vec![GROUP.into()] }])
     }
 
     fn say(&self, line: &str) -> HostResult<()> {

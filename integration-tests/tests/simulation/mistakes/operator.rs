@@ -133,6 +133,8 @@ impl Operator {
             Sabotage::MovesDeleteAnyway | Sabotage::MovesProveNothing => Step::Move,
             Sabotage::RedactionsLeaveNoJournal
             | Sabotage::RedactionsIgnoreTenants
+            | Sabotage::RedactionsKeepTheLog
+            | Sabotage::RedactionsEmptyTheLog
             | Sabotage::CommandsIgnoreTopics => Step::Redact,
             Sabotage::ReplaysAbandonBlocks => Step::Replay,
             Sabotage::FilesHaveNoChecksum => Step::FlipBit,

@@ -31,6 +31,10 @@ pub(crate) enum Sabotage {
     RedactionsLeaveNoJournal,
     /// A redaction for one tenant removes the traces of all.
     RedactionsIgnoreTenants,
+    /// A redaction succeeds although it has left the records in the embedded log.
+    RedactionsKeepTheLog,
+    /// A redaction deletes records that are not stored yet.
+    RedactionsEmptyTheLog,
     /// The retention of one tenant applies to all.
     OverridesApplyToAll,
     /// A replay gives up the blocks that it cannot rebuild.
@@ -44,7 +48,7 @@ pub(crate) enum Sabotage {
 }
 
 impl Sabotage {
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 21] = [
         Self::StartsCheckNothing,
         Self::KeeperCountsOtherFiles,
         Self::KeeperForgetsVolume,
@@ -59,6 +63,8 @@ impl Sabotage {
         Self::MovesProveNothing,
         Self::RedactionsLeaveNoJournal,
         Self::RedactionsIgnoreTenants,
+        Self::RedactionsKeepTheLog,
+        Self::RedactionsEmptyTheLog,
         Self::OverridesApplyToAll,
         Self::ReplaysAbandonBlocks,
         Self::FilesHaveNoChecksum,
@@ -77,6 +83,7 @@ impl Sabotage {
             | Self::RestoresOverwrite
             | Self::RestoresHideDamage
             | Self::RedactionsIgnoreTenants
+            | Self::RedactionsEmptyTheLog
             | Self::OverridesApplyToAll
             | Self::ReplaysAbandonBlocks
             | Self::StartsIgnoreTopics
@@ -87,7 +94,7 @@ impl Sabotage {
             Self::FilesHaveNoChecksum => "without an error",
             Self::BackupsMix => "another installation",
             Self::BackupsHideDamage => "lacks the promised",
-            Self::RedactionsLeaveNoJournal => "has the redacted",
+            Self::RedactionsLeaveNoJournal | Self::RedactionsKeepTheLog => "has the redacted",
         }
     }
 }

@@ -71,6 +71,8 @@ pub enum Command {
     /// The old blocks stay until they are discarded.
     Replay(replay::Arguments),
     /// Removes traces from blocks, for privacy requests. Without --yes it is a dry run.
+    ///
+    /// On a single server, it also deletes them from the log. Exit code 3: it names files that may still have them.
     Redact(redact::Arguments),
     /// Says what retention and the disk limit of these settings would delete, while Vivace runs or not. Without
     /// --confirm it changes nothing.

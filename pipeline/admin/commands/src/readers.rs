@@ -71,7 +71,7 @@ impl Readers {
     async fn ask_embedded(settings: &CommandSettings) -> Result<Self> {
         let locations = &settings.locations;
         let is_up_to_date = match LocalLog::is_in_use(&locations.data_dir.join("log"))? {
-            Some(true) => FolderRequests::refresh(locations).ask(&Random::from_system()).await?,
+            Some(true) => FolderRequests::refresh(locations).ask("", &Random::from_system()).await?,
             // A bucket outside the data folder may have readers elsewhere.
             Some(false) => locations.storage_url.is_empty(),
             None => false,

@@ -1,5 +1,6 @@
 //! `vivace redact`. Owns: its output, and the wait for readers. Does not own: the steps (`vivace_operate::commands`).
-//! Guarantee: with `--yes`, exit code 0 means that every span that was acknowledged before the command was judged.
+//! Guarantee: with `--yes`, exit code 0 means that every span that was acknowledged before the command was judged. On a
+//! single server, it also means that the log, the blocks and what is derived from them no longer have the traces.
 
 mod copies;
 
@@ -14,12 +15,14 @@ use vivace_cli::times::shown;
 use vivace_cli::{PartlyDone, print, print_error};
 use vivace_input::PastedTrace;
 use vivace_log::LocalLog;
+use vivace_log::local::{SegmentFile, segment_files};
 use vivace_model::duration_text::format_duration;
 use vivace_model::quantity::bytes;
 use vivace_model::{Clock, Random, SystemClock, TenantId, TraceId, UnixNanos, counted};
 use vivace_operate::commands::{HostResult, RedactHost, RedactOutcome, RedactPreview, RedactRequest};
 use vivace_operate::installation::Moved;
 use vivace_operate::{Bucket, FolderRequests, RedactLimits, Redaction, Redactor, Target};
+use vivace_storage::redactions::RedactedTraces;
 
 use crate::arguments::tenant;
 use crate::host::LocalHost;
@@ -85,10 +88,12 @@ pub(crate) async fn run(arguments: &Arguments, settings: &CommandSettings) -> Re
         return show_preview(Box::pin(request.preview(&host)).await?, settings);
     }
 
+    let began = SystemClock.now();
     let wait = async |done: &Redaction| Box::pin(wait_for_readers(done, arguments.grace, settings)).await;
-    let RedactOutcome { done, waited, backlog_error } =
+    let RedactOutcome { done, waited, remnants } =
         Box::pin(request.run(&host, &arguments.reason, wait)).await?;
     conclude(&done, waited, settings)?;
+    copies::delete_partial_files(settings, began)?;
     print(&copies::describe(settings))?;
     if done.traces() == 0 {
         explain_no_match(arguments, request.tenant.as_ref(), &site.bucket).await?;
@@ -100,8 +105,11 @@ pub(crate) async fn run(arguments: &Arguments, settings: &CommandSettings) -> Re
             folder.display()
         )));
     }
-    if let Some(error) = backlog_error {
-        bail!(PartlyDone(format!("spans that are not in blocks yet may remain: {}", explain(&error.into()))));
+    let remnants = remnants
+        .map_err(|error| PartlyDone(format!("spans may remain in the log: {}", explain(&error.into()))))?;
+    if !remnants.is_empty() {
+        let lines: Vec<String> = remnants.iter().map(ToString::to_string).collect();
+        bail!(PartlyDone(format!("these files may still have the traces:\n- {}", lines.join("\n- "))));
     }
     Ok(())
 }
@@ -120,8 +128,21 @@ impl RedactHost for LocalHost<'_> {
     }
 
     async fn ask_to_flush(&self) -> HostResult<()> {
-        FolderRequests::flush(&self.settings.locations).ask(&Random::from_system()).await?;
+        FolderRequests::flush(&self.settings.locations).ask("", &Random::from_system()).await?;
         Ok(())
+    }
+
+    async fn ask_to_purge_log(&self, traces: &RedactedTraces) -> HostResult<bool> {
+        let requests = FolderRequests::purge_log(&self.settings.locations);
+        Ok(requests.ask(&traces.encode(), &Random::from_system()).await?)
+    }
+
+    async fn ask_to_reset_series(&self) -> HostResult<bool> {
+        Ok(FolderRequests::reset_series(&self.settings.locations).ask("", &Random::from_system()).await?)
+    }
+
+    fn segments(&self, topic: &str) -> HostResult<Vec<SegmentFile>> {
+        Ok(segment_files(&self.settings.locations.folder_of(Moved::Log), topic)?)
     }
 
     fn say(&self, line: &str) -> HostResult<()> {
@@ -283,6 +304,9 @@ fn describe(redaction: &Redaction, what: &str) -> String {
     let kept: BTreeSet<_> = redaction.kept.iter().map(|copy| (&copy.tenant, copy.kind)).collect();
     if !kept.is_empty() {
         out += &format!("{} {what}\n", counted(kept.len(), "kept trace"));
+    }
+    if !redaction.rejected.is_empty() {
+        out += &format!("the rejected spans of {} {what}\n", counted(redaction.rejected.len(), "trace"));
     }
     let (blocks, rows) = (redaction.affected.len(), redaction.rows());
     let _written = writeln!(out, "{rows} spans in {blocks} blocks {what}");

@@ -93,19 +93,21 @@ pub(crate) fn clean_up_store(settings: &CommandSettings) -> Result<()> {
     cleaned.with_context(|| format!("all data is there, but {store} was not cleaned up"))
 }
 
+/// Whether a file has the name under which the store of a folder writes it, before it renames it.
+pub(crate) fn is_partial_file(name: &str) -> bool {
+    name.rsplit_once('#').is_some_and(|(_, number)| number.parse::<u32>().is_ok())
+}
+
 /// Removes what the store of a folder does not list: empty folders, and partial files (`name#1`) of a killed command.
 pub(crate) fn remove_leftovers(folder: &Path) -> io::Result<()> {
     if !folder.exists() {
         return Ok(());
     }
-    let is_partial =
-        |name: &str| name.rsplit_once('#').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
-
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
             remove_leftovers(&entry.path())?;
-        } else if is_partial(&entry.file_name().to_string_lossy()) {
+        } else if is_partial_file(&entry.file_name().to_string_lossy()) {
             fs::remove_file(entry.path())?;
         }
     }

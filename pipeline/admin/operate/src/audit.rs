@@ -6,7 +6,7 @@
 
 pub(crate) mod block;
 mod files;
-mod orphans;
+pub(crate) mod orphans;
 mod report;
 mod rows;
 

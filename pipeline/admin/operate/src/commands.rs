@@ -7,10 +7,12 @@ mod backlog;
 mod host;
 mod moving;
 mod redacting;
+mod remnants;
 mod restoring;
 
 pub use backing_up::back_up;
 pub use host::{Host, HostResult, MoveHost, RedactHost, RestoreHost, pairing};
 pub use moving::{MoveOptions, MoveOutcome, move_data};
 pub use redacting::{RedactOutcome, RedactPreview, RedactRequest};
+pub use remnants::Remnant;
 pub use restoring::{RestoreOptions, RestoreOutcome, restore};

@@ -1,6 +1,6 @@
-//! How a command asks the process of the same data folder to read the ledger, or to store its open blocks. It cannot
-//! send a notification, because only one process can open the embedded log.
-//! Owns: the files `<data folder>/refresh-*` and `flush-*`. The command writes one, and the process deletes it.
+//! How a command asks the process of the same data folder for work, such as reading the ledger. It cannot send a
+//! notification, because only one process can open the embedded log.
+//! Owns: the files `<data folder>/{refresh,flush,purge,reset}-*`. The command writes one, and the process deletes it.
 //! Does not own: the work that is requested.
 //! Guarantee: the process deletes a file only after the work, which it begins after it has seen the file.
 
@@ -30,7 +30,7 @@ pub struct FolderRequests {
     folder: PathBuf,
     /// The beginning of their file names.
     prefix: &'static str,
-    /// The content of a request: bucket and topic. A process with another ledger must not answer.
+    /// The beginning of a request: bucket and topic. A process with another ledger must not answer.
     ledger: String,
 }
 
@@ -60,6 +60,18 @@ impl FolderRequests {
         Self::new("flush-", locations)
     }
 
+    /// Requests to run a [`LogPurge`](crate::LogPurge). Their argument is the encoded traces.
+    #[must_use]
+    pub fn purge_log(locations: &Locations) -> Self {
+        Self::new("purge-", locations)
+    }
+
+    /// Requests to restart the series of the metrics-generator.
+    #[must_use]
+    pub fn reset_series(locations: &Locations) -> Self {
+        Self::new("reset-", locations)
+    }
+
     fn new(prefix: &'static str, locations: &Locations) -> Self {
         let ledger = format!("{}\n{}\n", locations.storage_url, locations.log.topics.spans);
         Self { folder: locations.data_dir.clone(), prefix, ledger }
@@ -69,10 +81,16 @@ impl FolderRequests {
     ///
     /// # Errors
     /// If the data folder does not take the request.
-    pub async fn ask(&self, random: &Random) -> Result<bool, FolderRequestError> {
-        let file = self.folder.join(format!("{}{:016x}", self.prefix, u64::from_le_bytes(random.bytes())));
+    pub async fn ask(&self, argument: &str, random: &Random) -> Result<bool, FolderRequestError> {
+        let name = format!("{}{:016x}", self.prefix, u64::from_le_bytes(random.bytes()));
+        let file = self.folder.join(&name);
         let unasked = failed("ask the running process by", &file);
-        fs::write(&file, &self.ledger).await.map_err(&unasked)?;
+
+        // The process must not read half an argument.
+        let draft = self.folder.join(format!(".{name}"));
+        fs::write(&draft, format!("{}{argument}", self.ledger)).await.map_err(&unasked)?;
+        fs::rename(&draft, &file).await.map_err(&unasked)?;
+
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         while Instant::now() < deadline && fs::try_exists(&file).await.map_err(&unasked)? {
             sleep(LOOK_EVERY).await;
@@ -83,8 +101,8 @@ impl FolderRequests {
         }
     }
 
-    /// Answers requests until it is dropped.
-    pub async fn answer<F: Future<Output = Result<(), BoxError>>>(&self, work: impl Fn() -> F) {
+    /// Answers requests until it is dropped. `work` gets their argument.
+    pub async fn answer<F: Future<Output = Result<(), BoxError>>>(&self, work: impl Fn(Vec<u8>) -> F) {
         let mut was_failing = false;
         loop {
             sleep(if was_failing { RETRY_PAUSE } else { LOOK_EVERY }).await;
@@ -98,7 +116,7 @@ impl FolderRequests {
 
     async fn answer_waiting<F: Future<Output = Result<(), BoxError>>>(
         &self,
-        work: &impl Fn() -> F,
+        work: &impl Fn(Vec<u8>) -> F,
     ) -> Result<(), BoxError> {
         let unlisted = failed("look for requests in", &self.folder);
         let mut files = fs::read_dir(&self.folder).await.map_err(&unlisted)?;
@@ -107,8 +125,8 @@ impl FolderRequests {
                 let file = file.path();
                 let unanswered = failed("answer", &file);
                 let content = unless_withdrawn(fs::read(&file).await).map_err(&unanswered)?;
-                if content.is_some_and(|content| content == self.ledger.as_bytes()) {
-                    work().await?;
+                if let Some(argument) = content.unwrap_or_default().strip_prefix(self.ledger.as_bytes()) {
+                    work(argument.to_vec()).await?;
                     unless_withdrawn(fs::remove_file(&file).await).map_err(&unanswered)?;
                 }
             }
@@ -149,9 +167,9 @@ mod tests {
             let (command, process) = (of("ours"), of(ledger));
             let store = Arc::new(FaultyStore::new(1, faults));
             let views = ViewKeeper::new(store, "spans", 2, Arc::new(SystemClock));
-            let refresh = || async { views.refresh_all().await.map(drop).map_err(Into::into) };
+            let refresh = |_| async { views.refresh_all().await.map(drop).map_err(Into::into) };
             tokio::select! {
-                answered = command.ask(&random) => assert_eq!(answered.unwrap(), expected, "{ledger}"),
+                answered = command.ask("", &random) => assert_eq!(answered.unwrap(), expected, "{ledger}"),
                 () = Box::pin(process.answer(refresh)) => panic!("it answers until it is dropped"),
             }
             assert_eq!(folder.path().read_dir().unwrap().count(), 0, "no request is left");

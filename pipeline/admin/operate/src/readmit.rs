@@ -16,7 +16,7 @@ use vivace_model::{Offset, Partition, TenantId};
 use crate::replay::{ReplayError, Replayer};
 
 /// Header of a mark: identifies the record that was ingested again.
-const MARK_HEADER: &str = "readmitted";
+pub(crate) const MARK_HEADER: &str = "readmitted";
 
 /// Result for the records of the topic of rejected records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Replayer {
             let mut seen = HashSet::new();
             let mut records = Rejections::open(builder, bytes_max).await?;
             while let Some(record) = records.next().await? {
-                let Some(origin) = origin(builder, &record) else { continue };
+                let Some(origin) = origin(&builder.topics.spans, &record) else { continue };
                 if partition.is_some_and(|only| only != origin.partition) || !seen.insert(origin.mark.clone())
                 {
                     continue;
@@ -73,17 +73,17 @@ impl Replayer {
 }
 
 /// Origin of a rejected record.
-struct Origin {
+pub(crate) struct Origin {
     partition: Partition,
     offset: Offset,
-    mark: String,
+    pub(crate) mark: String,
 }
 
 /// The origin of a record, unless it is a mark. The checksum distinguishes records of a recreated topic, whose offsets
 /// repeat.
-fn origin(builder: &BlockBuilder, record: &Record) -> Option<Origin> {
+pub(crate) fn origin(spans_topic: &str, record: &Record) -> Option<Origin> {
     let text = |name| record.header(name).and_then(|value| std::str::from_utf8(value).ok());
-    if text("topic")? != builder.topics.spans {
+    if text("topic")? != spans_topic {
         return None;
     }
     let partition = Partition(text("partition")?.parse().ok()?);

@@ -10,6 +10,7 @@ mod full_traces;
 pub(crate) mod journal;
 mod kept;
 mod locate;
+mod rejected;
 mod rewrite;
 mod search;
 
@@ -17,16 +18,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
+use object_store::ObjectMeta;
 use tracing::info;
 use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
 use vivace_compaction::CompactionLimits;
 use vivace_ledger::{BlockMeta, EntryBody, LayoutKeeper, PartitionState, delete_files};
-use vivace_model::{Partition, TenantId, TraceId};
+use vivace_log::Record;
+use vivace_model::{ErrorKind, Offset, Partition, TenantId, TraceId};
 use vivace_saved::SavedFile;
 use vivace_spans::BlockConfig;
 
 use self::journal::{Journal, RedactedTraces, RedactionName};
 use self::locate::Locator;
+use crate::log_purge::traces_of;
 use crate::{Bucket, OperateError, digests, incidents};
 
 /// Most passes over the live blocks, as compaction may move the traces to other blocks meanwhile. A pass reads only
@@ -101,6 +105,10 @@ pub struct Redaction {
     pub affected: Vec<Affected>,
     /// The copies of those traces that were kept beyond retention.
     pub kept: Vec<SavedFile>,
+    /// Those of the traces that have spans in rejected records of the embedded log.
+    pub rejected: BTreeSet<(TenantId, TraceId)>,
+    /// The offsets of the rejected records on which the query could not be evaluated.
+    pub(crate) unjudged: BTreeSet<Offset>,
     /// After a redaction: the blocks that are no longer live and whose files may have the traces.
     pub replaced: Vec<Arc<BlockMeta>>,
     /// The newest entry of each partition, changed or not: an earlier run may have ended before it notified readers.
@@ -110,7 +118,7 @@ pub struct Redaction {
 }
 
 impl Redaction {
-    /// The number of traces that are in blocks, or kept.
+    /// The number of traces that are in blocks, kept or rejected.
     #[must_use]
     pub fn traces(&self) -> u64 {
         self.trace_ids().len() as u64
@@ -124,7 +132,13 @@ impl Redaction {
             traces.extend(ids.iter().map(|id| (&block.tenant, TraceId::from_bytes(*id))));
         }
         traces.extend(self.kept.iter().filter_map(|copy| Some((&copy.tenant, copy.trace_id()?))));
+        traces.extend(self.rejected.iter().map(|(tenant, id)| (tenant, *id)));
         traces
+    }
+
+    /// The ids that were asked for or selected, whether they are stored or not.
+    pub(crate) const fn targets(&self) -> &RedactedTraces {
+        self.locator.traces()
     }
 
     /// Their spans in blocks.
@@ -162,17 +176,34 @@ impl Redactor {
         target: &'a Target,
         tenant: Option<&'a TenantId>,
     ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
+        self.find_with_rejected(target, tenant, &[])
+    }
+
+    /// As [`Self::find`], and also searches these rejected records.
+    pub(crate) fn find_with_rejected<'a>(
+        &'a self,
+        target: &'a Target,
+        tenant: Option<&'a TenantId>,
+        rejected: &'a [Record],
+    ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
         Box::pin(async move {
             let journal = Journal::list(&self.bucket).await?;
             let unfinished = journal.unfinished(&self.bucket).await?;
             let mut traces = journal::read(&self.bucket, &unfinished).await?;
+            let mut unjudged = BTreeSet::new();
             match target {
-                Target::Query(query) => traces.extend(Box::pin(self.search(query, tenant)).await?),
+                Target::Query(query) => {
+                    traces.extend(Box::pin(self.search(query, tenant)).await?);
+                    unjudged = Box::pin(self.search_rejected(query, tenant, rejected, &mut traces)).await?;
+                }
                 Target::Traces(ids) => ids.iter().for_each(|id| traces.insert(tenant, *id.as_bytes())),
                 Target::Journal => traces.extend(journal::read(&self.bucket, &journal.all()).await?),
             }
 
             let kept = self.kept_copies(&traces).await?;
+            let mut rejected: BTreeSet<_> = rejected.iter().flat_map(traces_of).collect();
+            rejected.retain(|(tenant, id)| traces.contains(tenant, id.as_bytes()));
+
             let mut locator = Locator::new(traces);
             for _ in 0..ROUNDS_MAX {
                 let states = self.bucket.states(None).await?;
@@ -184,6 +215,8 @@ impl Redactor {
                         unfinished,
                         affected,
                         kept,
+                        rejected,
+                        unjudged,
                         replaced: Vec::new(),
                         entries: newest_entries(&states),
                         refusal: refusal(&states),
@@ -276,6 +309,28 @@ impl Redactor {
         traces: &RedactedTraces,
     ) -> Result<bool, OperateError> {
         Ok(locate::in_block(&self.reader, block, traces).await?.is_some())
+    }
+
+    /// Whether a file that no ledger lists may have any of the traces, of whichever tenant.
+    pub(crate) async fn affects_orphan(
+        &self,
+        file: &ObjectMeta,
+        traces: &RedactedTraces,
+    ) -> Result<bool, OperateError> {
+        let search = async {
+            let scan = self.reader.open(&file.location, file.size).await?;
+            for group in 0..scan.row_groups() {
+                if scan.runs(group).await?.ids().iter().any(|id| traces.contains_id(id)) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        };
+        match search.await {
+            Err(BlockError::Missing { .. }) => Ok(false),
+            Err(error) if error.kind() == ErrorKind::Corrupt => Ok(true),
+            found => Ok(found?),
+        }
     }
 
     /// Writes a block without the traces into the redactor's store, and returns the entry that would list it. `None` if

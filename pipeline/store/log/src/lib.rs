@@ -276,6 +276,24 @@ pub trait Log: Send + Sync + fmt::Debug {
         self.read(topic, partition, from).await
     }
 
+    /// Closes the open segment of a topic, so that its records can be deleted without later ones. Returns the offset at
+    /// which each partition begins in the next segment; none on Kafka, whose brokers own the segments.
+    ///
+    /// # Errors
+    /// Those of [`Log::append`].
+    async fn close_segment(&self, _topic: &str) -> Result<Vec<Offset>, LogError> {
+        Ok(Vec::new())
+    }
+
+    /// Deletes the closed segments that end before these offsets, one for each partition, unless a consumer group has
+    /// not committed them. On Kafka, it deletes nothing.
+    ///
+    /// # Errors
+    /// [`LogError::TopicMissing`], [`LogError::Storage`].
+    async fn delete_before(&self, _topic: &str, _ends: &[Offset]) -> Result<(), LogError> {
+        Ok(())
+    }
+
     /// The largest record that the topic is known to take; none if nothing is known. Of Kafka it is what
     /// [`Log::weaknesses`] has seen last.
     fn record_limit(&self, _topic: &str) -> Option<RecordLimit> {

@@ -26,6 +26,7 @@ mod recover;
 mod repair;
 mod scan;
 mod segment;
+mod segment_files;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -36,7 +37,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, RwLock};
@@ -51,7 +51,8 @@ use self::member::LocalMembership;
 use self::queue::Queue;
 use self::reader::LocalReader;
 use self::recover::Recovered;
-use self::topic::{FatalError, Topic, Topics, housekeep, segment_age_max};
+pub use self::segment_files::{SegmentFile, segment_files};
+use self::topic::{FatalError, Topic, Topics, housekeep};
 use self::writer::Writer;
 use crate::config::topic_name_valid;
 use crate::{LocalConfig, Log, LogError, Membership, Metrics, NewRecord, Reader, TopicSpec, TopicStatus};
@@ -111,12 +112,6 @@ impl LocalLog {
     /// it may not be stored yet. Only the first call counts.
     pub fn expire_by_age(&self, topic: &str) {
         self.inner.expiring.get_or_init(|| topic.to_owned());
-    }
-
-    /// How long a segment takes records, in a topic with this retention. It can be deleted only afterwards.
-    #[must_use]
-    pub fn segment_age_max(retention: Duration) -> Duration {
-        segment_age_max(retention)
     }
 
     fn open_with(
@@ -200,6 +195,7 @@ impl Inner {
             keeper: Arc::clone(&self.keeper),
             metrics: self.metrics.clone(),
             retention: Mutex::new(None),
+            deleting: Mutex::new(()),
             news: (0..partitions).map(|_| Notify::new()).collect(),
         });
         let writer = Writer {
@@ -373,6 +369,16 @@ impl Log for LocalLog {
 
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
         self.topic(topic)?.append(records).await
+    }
+
+    async fn close_segment(&self, topic: &str) -> Result<Vec<Offset>, LogError> {
+        self.topic(topic)?.close_segment().await
+    }
+
+    async fn delete_before(&self, topic: &str, ends: &[Offset]) -> Result<(), LogError> {
+        let topic = self.topic(topic)?;
+        let ends = ends.to_vec();
+        blocking(move || topic.delete_before(&ends)).await
     }
 
     async fn watermarks(&self, topic: &str, partition: Partition) -> Result<OffsetRange, LogError> {

@@ -23,8 +23,10 @@ const AWS_KINDS: [Required<Aws>; 4] = [
 ];
 
 /// The credentials of an application in Azure. Its client id alone selects a managed identity.
-const AZURE_SECRETS: Required<Azure> =
-    &[(Azure::ClientSecret, "AZURE_CLIENT_SECRET"), (Azure::FederatedTokenFile, "AZURE_FEDERATED_TOKEN_FILE")];
+const AZURE_SECRETS: Required<Azure> = &[
+    (Azure::ClientSecret, "AZURE_CLIENT_SECRET"),
+    (Azure::FederatedTokenFile, "AZURE_FEDERATED_TOKEN_FILE"),
+];
 const AZURE_APPLICATION: Required<Azure> =
     &[(Azure::ClientId, "AZURE_CLIENT_ID"), (Azure::AuthorityId, "AZURE_TENANT_ID")];
 /// Credentials in Azure that need no other variable.
@@ -77,7 +79,10 @@ fn refuse_incomplete<K: FromStr + PartialEq>(
     }
 }
 
-fn first_unset<K: FromStr + PartialEq>(variables: &[Variable], required: Required<K>) -> Option<&'static str> {
+fn first_unset<K: FromStr + PartialEq>(
+    variables: &[Variable],
+    required: Required<K>,
+) -> Option<&'static str> {
     required.iter().find(|(key, _)| value(variables, key).is_none()).map(|(_, name)| *name)
 }
 

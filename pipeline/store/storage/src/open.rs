@@ -171,8 +171,9 @@ fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<d
         }
         ObjectStoreScheme::MicrosoftAzure => {
             let variables = of(AZURE)?;
-            credentials::check_azure(&variables)
-                .map_err(|problem| StorageError::Settings(format!("{url_name} is in Azure, but {problem}")))?;
+            credentials::check_azure(&variables).map_err(|problem| {
+                StorageError::Settings(format!("{url_name} is in Azure, but {problem}"))
+            })?;
             built!(MicrosoftAzureBuilder::new(), url, variables, client).map(shared)
         }
         _ => return Err(StorageError::Settings(unknown(url_name, url))),

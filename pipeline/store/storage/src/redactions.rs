@@ -64,6 +64,11 @@ impl RedactedTraces {
         self.of_all_tenants.contains(id) || self.by_tenant.get(tenant).is_some_and(|ids| ids.contains(id))
     }
 
+    /// Whether it has this trace of any tenant.
+    pub fn contains_id(&self, id: &[u8; 16]) -> bool {
+        self.of_all_tenants.contains(id) || self.by_tenant.values().any(|ids| ids.contains(id))
+    }
+
     /// Whether any of the traces may belong to the tenant.
     pub fn concerns(&self, tenant: &TenantId) -> bool {
         !self.of_all_tenants.is_empty() || self.by_tenant.contains_key(tenant)

@@ -183,14 +183,19 @@ fn the_machines_role_never_stands_in_for_incomplete_credentials() {
         ("s3://a", &[("AWS_ROLE_ARN", "role"), MACHINE], "without AWS_WEB_IDENTITY_TOKEN_FILE"),
         ("s3://a", &[("AWS_SKIP_SIGNATURE", "false")], "there are no credentials"),
         ("s3://a", &[("AWS_IMDSV1_FALLBACK", "false")], "there are no credentials"),
-        ("az://a", &[ACCOUNT, ("AZURE_CLIENT_SECRET", "x"), ("AZURE_CLIENT_ID", "x")], "without AZURE_TENANT_ID"),
+        (
+            "az://a",
+            &[ACCOUNT, ("AZURE_CLIENT_SECRET", "x"), ("AZURE_CLIENT_ID", "x")],
+            "without AZURE_TENANT_ID",
+        ),
         ("az://a", &[ACCOUNT, ("AZURE_FEDERATED_TOKEN_FILE", "/token")], "without AZURE_CLIENT_ID"),
     ] {
         let error = open(url, variables).unwrap_err().to_string();
         assert!(error.contains(problem), "{variables:?}: {error}");
     }
 
-    let uses_machine = |variables| format!("{:?}", open("s3://a", variables).unwrap()).contains("InstanceCredential");
+    let uses_machine =
+        |variables| format!("{:?}", open("s3://a", variables).unwrap()).contains("InstanceCredential");
     assert!(!uses_machine(&[URI, TOKEN]));
     assert!(!uses_machine(&[URI, ("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")]));
     assert!(uses_machine(&[MACHINE]));

@@ -66,7 +66,8 @@ impl Cloud {
 
     /// The library panics at a URL without a scheme, and refuses plain HTTP at each request unless it is allowed.
     fn check_urls(&self, variables: &[Variable]) -> Result<(), String> {
-        let allows_http = variables.iter().any(|(name, value)| is_one_of(name, self.allow_http) && is_on(value));
+        let allows_http =
+            variables.iter().any(|(name, value)| is_one_of(name, self.allow_http) && is_on(value));
         let of_keys: Vec<_> = variables.iter().filter_map(url_in_service_account).collect();
         for (name, value) in variables.iter().chain(&of_keys) {
             let is_endpoint = is_one_of(name, self.endpoints);

@@ -9,21 +9,22 @@ use reqwest::Url;
 use serde_json::{Value, json};
 use vivace_model::{Clock, Random, SystemClock};
 
+use super::files::files_with;
 use super::run;
 use crate::running::{Running, vivace};
 
-const SECRET: &str = "zq7private4marker";
+pub(super) const SECRET: &str = "zq7private4marker";
 const HOUR: u64 = 3600;
 
 /// A process that stores a block only when it is asked to.
-fn patient(data: &Path) -> Command {
+pub(super) fn patient(data: &Path) -> Command {
     let mut command = vivace(data);
     command.env("VIVACE_INGESTER_BLOCK_AGE_MAX", "24h").env("VIVACE_COMPACTOR_DIGESTS_ENABLED", "false");
     command
 }
 
 /// A resource with a span that began ten hours ago. Parent 0 makes it a root.
-fn span(service: &str, trace: u8, number: u8, parent: u8) -> Value {
+pub(super) fn span(service: &str, trace: u8, number: u8, parent: u8) -> Value {
     let start = (SystemClock.now().as_secs() / HOUR - 10) * HOUR * 1_000_000_000 + u64::from(number);
     let parent = if parent == 0 { String::new() } else { format!("{parent:016x}") };
     json!({
@@ -35,7 +36,7 @@ fn span(service: &str, trace: u8, number: u8, parent: u8) -> Value {
     })
 }
 
-async fn send(process: &Running, spans: &[Value]) {
+pub(super) async fn send(process: &Running, spans: &[Value]) {
     process.send_spans(&json!({"resourceSpans": spans})).await;
 }
 
@@ -47,7 +48,7 @@ async fn ask(process: &Running, route: &str, parameters: &[(&str, &str)]) -> Val
     process.get(&path).await.unwrap().error_for_status().unwrap().json().await.unwrap()
 }
 
-async fn search(process: &Running, query: &str) -> BTreeSet<String> {
+pub(super) async fn search(process: &Running, query: &str) -> BTreeSet<String> {
     let answer = ask(process, "/api/search", &[("q", query), ("limit", "100")]).await;
     let traces = answer["traces"].as_array().into_iter().flatten();
     traces.map(|trace| format!("{:0>32}", trace["traceID"].as_str().unwrap())).collect()
@@ -62,17 +63,8 @@ fn redact(data: &Path, query: &str) -> String {
     run(data, &["redact", "--query", query, "--yes", "--grace", "0s"])
 }
 
-fn of_service(service: &str) -> String {
+pub(super) fn of_service(service: &str) -> String {
     format!("{{ resource.service.name = {service:?} }}")
-}
-
-fn has_secret(path: &Path) -> bool {
-    // The process may delete a file meanwhile.
-    match fs::read_dir(path) {
-        Ok(files) => files.flatten().any(|file| has_secret(&file.path())),
-        Err(_) => fs::read(path)
-            .is_ok_and(|bytes| bytes.windows(SECRET.len()).any(|part| part == SECRET.as_bytes())),
-    }
 }
 
 #[tokio::test]
@@ -194,28 +186,27 @@ async fn the_map_forgets_a_trace_that_is_redacted_and_sent_again() {
 }
 
 #[tokio::test]
-async fn the_value_leaves_the_disk_cache_and_the_log_of_an_idle_process() {
+async fn the_value_leaves_the_disk_cache() {
     let data = tempfile::tempdir().unwrap();
     let cache = data.path().join("cache");
     let settings = || {
         let mut command = patient(data.path());
-        command.env("VIVACE_TOPICS_RETENTION", "8s").env("VIVACE_CACHE_DISK_FOLDER", &cache);
+        command.env("VIVACE_CACHE_DISK_FOLDER", &cache);
         command
     };
     let mut process = Running::start(&mut settings()).await;
     send(&process, &[span(SECRET, 1, 1, 0)]).await;
-    assert!(has_secret(&data.path().join("log")));
     process.stop().await;
 
     let mut process = Running::start(&mut settings()).await;
     assert_eq!(search(&process, &of_service(SECRET)).await.len(), 1);
-    while !has_secret(&cache) {
+    while files_with(&cache, SECRET).is_empty() {
         process.wait_a_moment().await;
     }
 
     let arguments = ["redact", "--query", &of_service(SECRET), "--yes", "--grace", "0s"];
     assert!(settings().args(arguments).output().unwrap().status.success());
-    while has_secret(data.path()) {
+    while !files_with(data.path(), SECRET).is_empty() {
         process.wait_a_moment().await;
     }
 }

@@ -89,9 +89,8 @@ async fn counts_of_earlier_releases_are_rebuilt_and_a_redaction_deletes_their_fo
     const OLD_FOLDER: &str = "store/digests/vivace.spans/counts/tenant=single-tenant";
 
     for (archive, data) in releases_with(OLD_FOLDER) {
-        let redact = ["redact", "--query", "{ span.number = 5 }", "--yes", "--grace", "0s"];
         let redacted = unpack(&archive);
-        assert!(vivace(redacted.path()).args(redact).output().unwrap().status.success());
+        redact(&archive, redacted.path());
         assert_eq!(fs::read_dir(redacted.path().join(OLD_FOLDER)).map_or(0, Iterator::count), 0);
 
         let process = Running::start(&mut vivace(data.path())).await;
@@ -208,15 +207,24 @@ async fn check(archive: &Path, receiver: u16) {
     process.stop().await;
 
     // A redaction merges the release's block into a new one. Only counts and lists of values have that trace.
-    let redact = ["redact", "--query", "{ span.number = 5 }", "--yes", "--grace", "0s"];
-    let redacted = vivace(data.path()).args(redact).output().unwrap();
-    assert!(redacted.status.success(), "{}: {redacted:?}", archive.display());
+    redact(archive, data.path());
     assert_eq!(newest_version(data.path()), b'3');
     audit(archive, data.path());
     let process = Running::start(&mut vivace(data.path())).await;
     for route in ["/api/v2/traces/", "/api/search"] {
         compare_answers(archive, data.path(), &process, route).await;
     }
+}
+
+/// Removes a trace from the blocks. The release's metrics-generator does not run, so its files may be named.
+fn redact(archive: &Path, data: &Path) {
+    let arguments = ["redact", "--query", "{ span.number = 5 }", "--yes", "--grace", "0s"];
+    let output = vivace(data).args(arguments).output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let mut remnants = errors.lines().filter(|line| line.starts_with("- ")).peekable();
+    let is_of_generator =
+        remnants.peek().is_some() && remnants.all(|line| line.contains("metrics-generator"));
+    assert!(output.status.success() || is_of_generator, "{}: {output:?}", archive.display());
 }
 
 /// The digit of the newest version of the format among the live blocks.

@@ -142,10 +142,21 @@ impl Operator {
         let was_owed = is_meant && place.expected.lock().begin_redaction(span);
 
         let done = Command::new(&self.machine, &settings, luck).redact(span, by_query, named).await;
-        if done.is_some() && was_owed {
+        if let Some(done) = done.filter(|_| was_owed) {
             place.expected.lock().redacted.insert(span);
             let stored = self.machine.stored(&place.store).await;
             check_redacted(&self.machine, &place.name, &stored, &Spans::from([span]));
+
+            let folder = &settings.folder;
+            if !done.is_partial && !folder.is_on_kafka {
+                check_redacted(
+                    &self.machine,
+                    &folder.name,
+                    &folder.in_log(&self.machine),
+                    &Spans::from([span]),
+                );
+                self.machine.count("a redaction has purged the log");
+            }
         }
     }
 }

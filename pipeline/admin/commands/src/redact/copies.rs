@@ -1,22 +1,21 @@
-//! Says where redacted spans remain outside of blocks, and for how long.
+//! Says where redacted spans remain outside of blocks, and for how long. Deletes the files that no store lists.
 
-use std::path::PathBuf;
-use std::time::Duration;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use vivace_log::LocalLog;
+use anyhow::{Context, Result};
+use vivace_model::UnixNanos;
 use vivace_model::duration_text::format_duration;
 use vivace_operate::installation::Moved;
 use vivace_storage::UNUSED_CACHED_MAX;
 
 use crate::settings::CommandSettings;
-
-/// Time for a commit to reach the embedded log, and for its housekeeping.
-const HOUSEKEEPING_TIME: Duration = Duration::from_secs(60);
+use crate::transfer::is_partial_file;
 
 /// One line for each place.
 pub(super) fn describe(settings: &CommandSettings) -> String {
-    let mut copies =
-        if settings.locations.log.is_kafka() { on_kafka(settings) } else { in_embedded_log(settings) };
+    let mut copies = if settings.locations.log.is_kafka() { on_kafka(settings) } else { Vec::new() };
     copies.push(
         "backups: until the next `vivace backup` to each destination, which purges these traces from all its \
          restore points. A query does not find traces that only backups still have: remove those by --trace-id, or \
@@ -27,13 +26,11 @@ pub(super) fn describe(settings: &CommandSettings) -> String {
         "disk caches of other queriers, and memcached: at most {}; memory: until it is reused",
         format_duration(UNUSED_CACHED_MAX)
     ));
-    copies.push(orphans(settings));
     copies.push(
         "values in the names and queries of saved views, which `vivace saved` lists: until they are deleted"
             .into(),
     );
-    copies
-        .push("labels and exemplars of span metrics: while their series is active, and in Prometheus".into());
+    copies.push("labels and exemplars of span metrics in Prometheus: for its retention".into());
 
     if !settings.locations.storage_url.is_empty() {
         copies.push(
@@ -58,27 +55,37 @@ pub(super) fn left_by_move(settings: &CommandSettings) -> Option<PathBuf> {
     folders.map(|moved| settings.locations.folder_of(moved)).find(|folder| folder.exists())
 }
 
-fn in_embedded_log(settings: &CommandSettings) -> Vec<String> {
-    let topics = &settings.locations.log.topics;
-    let lifetime = |retention: Duration, more: Duration| {
-        let lifetime =
-            LocalLog::segment_age_max(retention).saturating_add(more).saturating_add(HOUSEKEEPING_TIME);
-        format_duration(Duration::from_secs(lifetime.as_secs()))
-    };
-    // The last record of a segment must be stored, too.
-    let spans = lifetime(topics.retention, settings.block_age_max);
-    let rejected = lifetime(topics.rejected_retention, topics.rejected_retention);
+/// Deletes the halves of blocks and digests that a killed process has left in a store that is a folder. Nothing can read
+/// them, and an upload that loses its file is repeated.
+pub(super) fn delete_partial_files(settings: &CommandSettings, written_before: UnixNanos) -> Result<()> {
+    if !vivace_storage::is_local(&settings.locations.storage_url) {
+        return Ok(());
+    }
+    let store = PathBuf::from(settings.locations.store_name()?);
+    for folder in ["blocks", "digests"].map(|name| store.join(name)) {
+        delete_partial_below(&folder, written_before).with_context(|| {
+            format!("the traces are removed, but {} was not cleaned up", folder.display())
+        })?;
+    }
+    Ok(())
+}
 
-    vec![
-        format!(
-            "records in the topic {}: at most {spans} (by VIVACE_TOPICS_RETENTION), if Vivace runs and keeps up",
-            topics.spans
-        ),
-        format!(
-            "rejected records in {}: at most {rejected} (by VIVACE_TOPICS_REJECTED_RETENTION), if Vivace runs",
-            topics.rejected
-        ),
-    ]
+fn delete_partial_below(path: &Path, written_before: UnixNanos) -> io::Result<()> {
+    let delete = || {
+        let metadata = path.symlink_metadata()?;
+        if metadata.is_dir() {
+            return fs::read_dir(path)?
+                .try_for_each(|entry| delete_partial_below(&entry?.path(), written_before));
+        }
+        let written = UnixNanos::from_secs(metadata.mtime().cast_unsigned());
+        let is_partial = path.file_name().is_some_and(|name| is_partial_file(&name.to_string_lossy()));
+        if is_partial && written <= written_before { fs::remove_file(path) } else { Ok(()) }
+    };
+    match delete() {
+        // A running process deletes and renames files, too.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => deleted,
+    }
 }
 
 fn on_kafka(settings: &CommandSettings) -> Vec<String> {
@@ -95,6 +102,8 @@ fn on_kafka(settings: &CommandSettings) -> Vec<String> {
             topics.rejected,
             format_duration(topics.rejected_retention)
         ),
+        orphans(settings),
+        "labels of span metrics in checkpoints: while their series is active".into(),
     ]
 }
 

@@ -1,9 +1,11 @@
 //! Orphans: files of blocks that no ledger entry names.
 
 use std::collections::HashSet;
+use std::future::ready;
 use std::time::Duration;
 
-use futures::TryStreamExt;
+use futures::{Stream, TryStreamExt};
+use object_store::ObjectMeta;
 use object_store::path::Path;
 use serde::Serialize;
 use vivace_ledger::blocks_readme;
@@ -29,7 +31,10 @@ pub struct Orphans {
     pub listed: Vec<String>,
 }
 
-pub(super) async fn find(bucket: &Bucket) -> Result<Orphans, OperateError> {
+/// The files below `blocks/` that no chain of any topic names, however young they are.
+pub(crate) async fn unlisted_files(
+    bucket: &Bucket,
+) -> Result<impl Stream<Item = Result<ObjectMeta, OperateError>> + Unpin, OperateError> {
     let mut known = HashSet::new();
     // Listed before the chains are read, a file that becomes live meanwhile would look like an orphan; read before,
     // too: that is what young files are for.
@@ -39,18 +44,22 @@ pub(super) async fn find(bucket: &Bucket) -> Result<Orphans, OperateError> {
             known.extend(state.retired().ids());
         }
     }
-    let now = bucket.clock.now();
-    let (readme, mut orphans) = (blocks_readme(), Orphans::default());
-    let mut listing = bucket.store.list(Some(&Path::from("blocks")));
-    let failed = |source| OperateError::Store { action: "list blocks", source };
-    while let Some(file) = listing.try_next().await.map_err(failed)? {
-        if file.location == readme {
-            continue;
-        }
+
+    let readme = blocks_readme();
+    let is_unlisted = move |file: &ObjectMeta| {
         let name = file.location.filename().and_then(|name| name.strip_suffix(".parquet"));
-        if name.and_then(|name| name.parse::<BlockId>().ok()).is_some_and(|id| known.contains(&id)) {
-            continue;
-        }
+        let id = name.and_then(|name| name.parse::<BlockId>().ok());
+        ready(file.location != readme && id.is_none_or(|id| !known.contains(&id)))
+    };
+    let files = bucket.store.list(Some(&Path::from("blocks"))).try_filter(is_unlisted);
+    Ok(files.map_err(|source| OperateError::Store { action: "list blocks", source }))
+}
+
+pub(super) async fn find(bucket: &Bucket) -> Result<Orphans, OperateError> {
+    let mut files = unlisted_files(bucket).await?;
+    let now = bucket.clock.now();
+    let mut orphans = Orphans::default();
+    while let Some(file) = files.try_next().await? {
         let written =
             Duration::from_millis(u64::try_from(file.last_modified.timestamp_millis()).unwrap_or(0));
         let age = Duration::from_nanos(now.0).saturating_sub(written);

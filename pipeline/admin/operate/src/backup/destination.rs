@@ -142,6 +142,7 @@ pub(crate) async fn is_backup(store: &dyn ObjectStore) -> Result<bool> {
 }
 
 pub(super) async fn delete(store: &dyn ObjectStore, paths: impl Iterator<Item = &Path>) -> Result<()> {
-    let deletions = stream::iter(paths).map(async |path| store.delete(path).await.map_err(failed("delete", path)));
+    let deletions =
+        stream::iter(paths).map(async |path| store.delete(path).await.map_err(failed("delete", path)));
     deletions.buffer_unordered(FILES_AT_ONCE).try_collect().await
 }

@@ -9,7 +9,7 @@ use vivace_block_builder::{RangeReader, TopicMatch, compare_topic, fingerprint, 
 use vivace_ledger::{Chain, Fingerprint, PartitionState};
 use vivace_log::local::FileReader;
 use vivace_log::{LogError, Record, SharedLog};
-use vivace_model::{Offset, OffsetRange, TraceId, UnixNanos};
+use vivace_model::{Offset, OffsetRange, Partition, TraceId, UnixNanos};
 use vivace_otlp::view::{Group, Span, resource_spans, skip};
 use vivace_otlp::wire::{Parts, WireError};
 
@@ -36,6 +36,17 @@ impl LogSource {
             Self::Open(log) => log.describe(topic).await?.partitions,
             Self::Folder(dir) => FileReader::partitions(dir, topic)?,
         })
+    }
+
+    /// The records that a partition has now.
+    pub(crate) async fn records(&self, topic: &str, partition: Partition) -> Result<Tail> {
+        match self {
+            Self::Folder(dir) => Ok(Tail::Files(FileReader::open(dir, topic, partition, Offset::ZERO)?)),
+            Self::Open(log) => {
+                let offsets = log.watermarks(topic, partition).await?;
+                Ok(Tail::Log(RangeReader::open(&**log, topic, partition, offsets).await?, offsets.start))
+            }
+        }
     }
 
     /// The records from the end of `state` up to the present end of the log.
@@ -97,13 +108,13 @@ impl LogSource {
 }
 
 /// The records at the end of a partition.
-pub(super) enum Tail {
+pub(crate) enum Tail {
     Log(RangeReader, Offset),
     Files(FileReader),
 }
 
 impl Tail {
-    pub(super) async fn next_batch(&mut self) -> Result<Option<Vec<Record>>> {
+    pub(crate) async fn next_batch(&mut self) -> Result<Option<Vec<Record>>> {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while bytes < BATCH_BYTES {
             let records = match self {

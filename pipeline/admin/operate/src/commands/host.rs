@@ -3,7 +3,9 @@
 use std::error::Error;
 use std::time::Duration;
 
+use vivace_log::local::SegmentFile;
 use vivace_log::{Log, SharedLog, TopicsConfig};
+use vivace_storage::redactions::RedactedTraces;
 
 use crate::backup::{Backup, LogSource};
 use crate::installation::{Moved, Pairing, Site};
@@ -76,6 +78,15 @@ pub trait RedactHost: Host {
 
     /// Asks that process to store its open blocks.
     fn ask_to_flush(&self) -> impl Future<Output = HostResult<()>>;
+
+    /// Asks that process for a [`LogPurge`](crate::LogPurge), and returns whether it has done that.
+    fn ask_to_purge_log(&self, traces: &RedactedTraces) -> impl Future<Output = HostResult<bool>>;
+
+    /// Asks that process to restart its span metrics, and returns whether it will.
+    fn ask_to_reset_series(&self) -> impl Future<Output = HostResult<bool>>;
+
+    /// The segments of a topic of the embedded log that have records, oldest first.
+    fn segments(&self, topic: &str) -> HostResult<Vec<SegmentFile>>;
 
     /// Tells the operator what the command waits for.
     fn say(&self, line: &str) -> HostResult<()>;

@@ -1,10 +1,14 @@
-//! `vivace redact`: `check -> store the backlog -> find -> remove -> wait for readers -> delete the old files`.
+//! `vivace redact`: `check -> store the backlog -> find -> remove -> wait for readers -> delete the old files`, and on
+//! a single server `-> purge the log and the span metrics`.
 //! Guarantee: every span that was acknowledged before the command is judged, or the outcome says why not.
 
+use vivace_block_builder::REJECTED_PARTITION;
+use vivace_log::Record;
 use vivace_model::{TenantId, causes};
 
 use super::backlog::Backlog;
 use super::host::{HostResult, RedactHost, pairing};
+use super::remnants::{Purge, Remnant};
 use crate::admin_error::{AdminError, Result};
 use crate::backup::{LogSource, Unfinished};
 use crate::installation::{Conflict, Site};
@@ -39,8 +43,8 @@ pub struct RedactOutcome<T> {
     pub done: Redaction,
     /// What the wait for readers has returned.
     pub waited: T,
-    /// Why spans that were not in blocks yet may remain.
-    pub backlog_error: Option<AdminError>,
+    /// The files of a single server that may still have the traces; or why spans may remain in the log.
+    pub remnants: Result<Vec<Remnant>>,
 }
 
 impl RedactRequest<'_> {
@@ -56,7 +60,7 @@ impl RedactRequest<'_> {
             host.say(&format!("{problem}: is it the right place?"))?;
         }
 
-        let found = self.redactor.find(&self.target, self.tenant.as_ref()).await?;
+        let found = self.find(host, unstored_records.is_ok()).await?;
         Ok(RedactPreview { found, unstored_records })
     }
 
@@ -87,11 +91,30 @@ impl RedactRequest<'_> {
             }
         }
 
-        let found = self.redactor.find(&self.target, self.tenant.as_ref()).await?;
+        let found = self.find(host, stored.is_ok()).await?;
         let done = self.redactor.remove(&found, reason).await?;
         let waited = wait_for_readers(&done).await?;
         self.redactor.delete_replaced(&done).await?;
-        Ok(RedactOutcome { done, waited, backlog_error: stored.err() })
+
+        // The log goes last: until now, a replay could have been needed to repair a block.
+        let remnants = match stored {
+            Ok(()) if self.site.is_on_kafka => Ok(Vec::new()),
+            Ok(()) => Box::pin(Purge { host, site: self.site, redactor: &self.redactor }.run(&done)).await,
+            Err(error) => Err(error),
+        };
+        Ok(RedactOutcome { done, waited, remnants })
+    }
+
+    /// Finds the traces, also among the rejected records of an embedded log that belongs to the bucket.
+    async fn find(&self, host: &impl RedactHost, has_log: bool) -> Result<Redaction> {
+        let mut rejected: Vec<Record> = Vec::new();
+        if has_log && !self.site.is_on_kafka {
+            let mut records = host.log_source()?.records(&host.topics().rejected, REJECTED_PARTITION).await?;
+            while let Some(batch) = records.next_batch().await? {
+                rejected.extend(batch);
+            }
+        }
+        Ok(self.redactor.find_with_rejected(&self.target, self.tenant.as_ref(), &rejected).await?)
     }
 
     /// Success would mislead if the traces are somewhere else.

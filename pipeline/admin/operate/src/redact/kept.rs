@@ -28,7 +28,8 @@ impl Redactor {
         only: Option<&TenantId>,
     ) -> Result<BTreeSet<(TenantId, TraceId)>, OperateError> {
         let files = SavedFile::list(&*self.bucket.store, only).await?;
-        let blocks = if plan.needs_full_trace() { self.blocks_of(&files).await? } else { Vec::new() };
+        let kept = files.iter().filter_map(|file| Some((&file.tenant, file.trace_id()?)));
+        let blocks = self.blocks_of(plan, kept).await?;
 
         let mut matches = BTreeSet::new();
         for copies in
@@ -41,12 +42,7 @@ impl Redactor {
             for copy in copies {
                 trace.push(self.read_copy(copy, id).await?);
             }
-            for Affected { block, traces, .. } in &blocks {
-                if block.tenant == *tenant && traces.contains(id.as_bytes()) {
-                    let rows = self.reader.trace(&block.path(), block.bytes, &id).await?;
-                    trace.push(to_traces_data(&rows.batches).map_err(BlockError::from)?);
-                }
-            }
+            self.add_stored_spans(&mut trace, &blocks, tenant, id).await?;
             if is_selected(plan, &trace.finish().traces_data)? {
                 matches.insert((tenant.clone(), id));
             }
@@ -61,15 +57,32 @@ impl Redactor {
         Ok(files)
     }
 
-    /// The live blocks that have spans of kept traces.
-    async fn blocks_of(&self, files: &[SavedFile]) -> Result<Vec<Affected>, OperateError> {
-        let mut traces = RedactedTraces::default();
-        for file in files {
-            if let Some(id) = file.trace_id() {
-                traces.insert(Some(&file.tenant), *id.as_bytes());
+    /// Completes the copy of a trace by its spans in these blocks.
+    pub(super) async fn add_stored_spans(
+        &self,
+        trace: &mut TraceCombiner,
+        blocks: &[Affected],
+        tenant: &TenantId,
+        id: TraceId,
+    ) -> Result<(), OperateError> {
+        for Affected { block, traces, .. } in blocks {
+            if block.tenant == *tenant && traces.contains(id.as_bytes()) {
+                let rows = self.reader.trace(&block.path(), block.bytes, &id).await?;
+                trace.push(to_traces_data(&rows.batches).map_err(BlockError::from)?);
             }
         }
-        if traces.is_empty() {
+        Ok(())
+    }
+
+    /// The live blocks that have spans of these traces, if the query needs them.
+    pub(super) async fn blocks_of<'a>(
+        &self,
+        plan: &ScanPlan,
+        copies: impl Iterator<Item = (&'a TenantId, TraceId)>,
+    ) -> Result<Vec<Affected>, OperateError> {
+        let mut traces = RedactedTraces::default();
+        copies.for_each(|(tenant, id)| traces.insert(Some(tenant), *id.as_bytes()));
+        if traces.is_empty() || !plan.needs_full_trace() {
             return Ok(Vec::new());
         }
         Locator::new(traces).affected(&self.reader, &live_blocks(&self.bucket.states(None).await?)).await
@@ -89,7 +102,7 @@ impl Redactor {
     }
 }
 
-fn is_selected(plan: &ScanPlan, trace: &TracesData) -> Result<bool, OperateError> {
+pub(super) fn is_selected(plan: &ScanPlan, trace: &TracesData) -> Result<bool, OperateError> {
     let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
     block.append(&trace.encode_to_vec(), &mut DuplicateFilter::new(0));
 

@@ -166,10 +166,15 @@ impl Groups {
 
 /// As [`Groups::ceilings`], from the file of a topic's folder, which is not changed.
 pub(super) fn stored_ceilings(dir: &Path, partitions: u32) -> Result<Vec<u64>, LogError> {
-    let committed: Committed = read_json(&dir.join(GROUPS_FILE))?.map(|file| file.value).unwrap_or_default();
+    let groups = stored_commits(dir)?;
     let ceilings = (0..partitions as usize).map(|partition| {
-        let commits = committed.groups.values().filter_map(|offsets| *offsets.get(partition)?);
+        let commits = groups.values().filter_map(|offsets| *offsets.get(partition)?);
         commits.max().unwrap_or_default().0
     });
     Ok(ceilings.collect())
+}
+
+/// The commits of each group by partition, from the file of a topic's folder, which is not changed.
+pub(super) fn stored_commits(dir: &Path) -> Result<BTreeMap<String, Vec<Option<Offset>>>, LogError> {
+    Ok(read_json::<Committed>(&dir.join(GROUPS_FILE))?.map(|file| file.value.groups).unwrap_or_default())
 }

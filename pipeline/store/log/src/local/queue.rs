@@ -13,7 +13,7 @@ use crate::LogError;
 /// Target size of a group commit: large enough for few syncs, small enough for a low latency.
 const GROUP_BYTES_MAX: usize = 8 << 20;
 
-/// The records of one append.
+/// The records of one append. A batch without records closes the open segment.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) records: Vec<PendingFrame>,

@@ -1,6 +1,7 @@
 //! Tests of the embedded log as a whole.
 
 mod damage;
+mod deletion;
 mod faults;
 mod lost_records;
 mod retention;

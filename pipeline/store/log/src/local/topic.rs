@@ -72,6 +72,8 @@ pub(super) struct Topic {
     pub(super) metrics: Metrics,
     /// The specification from the last [`crate::Log::ensure_topic`]; nothing is deleted before.
     pub(super) retention: Mutex<Option<Retention>>,
+    /// Locked while segments are deleted, so that they go in order.
+    pub(super) deleting: Mutex<()>,
     /// One per partition, notified when it has new records.
     pub(super) news: Vec<Notify>,
 }
@@ -113,9 +115,19 @@ impl Topic {
             self.check_partition(record.partition)?;
             pending.push(PendingFrame::new(record, self.config.largest_record().as_usize())?);
         }
-        let bytes = pending.iter().map(PendingFrame::frame_len).sum();
+        self.write(pending).await
+    }
+
+    /// Begins a new segment, unless the open one is empty, and returns its first offsets.
+    pub(super) async fn close_segment(&self) -> Result<Vec<Offset>, LogError> {
+        self.write(Vec::new()).await?;
+        Ok(self.index.read().last().bases().map(Offset).collect())
+    }
+
+    async fn write(&self, records: Vec<PendingFrame>) -> Result<Vec<Offset>, LogError> {
+        let bytes = records.iter().map(PendingFrame::frame_len).sum();
         let (answer, answered) = oneshot::channel();
-        self.queue.push(Batch { records: pending, bytes, answer })?;
+        self.queue.push(Batch { records, bytes, answer })?;
         answered.await.map_err(|source| LogError::Unavailable {
             action: format!("the writer of topic {} has ended", self.name),
             source: source.into(),
@@ -213,9 +225,8 @@ impl Topic {
             && segment.newest.is_none_or(|newest| self.clock.now().since(newest) >= retention)
     }
 
-    /// Deletes unneeded segments, oldest first and each durably before the next, so that a crash never leaves a gap. A
-    /// segment is unneeded once every group has committed past it. Without groups, and if the topic is compacted, the
-    /// newest segments of a fixed size are kept, unless they have expired.
+    /// Deletes unneeded segments. A segment is unneeded once every group has committed past it. Without groups, and if
+    /// the topic is compacted, the newest segments of a fixed size are kept, unless they have expired.
     pub(super) fn truncate(&self) -> Result<(), LogError> {
         let Some(retention) = *self.retention.lock() else { return Ok(()) };
         let floors = match retention {
@@ -223,11 +234,30 @@ impl Topic {
             Retention::Compacted => None,
         };
         let bytes_max = self.config.unjoined_bytes_max.as_u64();
+        self.delete_while(|index, oldest| match &floors {
+            Some(floors) => oldest.is_below(floors),
+            None => index.length() > bytes_max || self.is_expired(oldest, retention),
+        })
+    }
+
+    /// Deletes the segments below `ends` that every group has committed.
+    pub(super) fn delete_before(&self, ends: &[Offset]) -> Result<(), LogError> {
+        self.fatal.check()?;
+        let floors = self.groups.floors();
+        self.groups.save().map_err(storage(format!("failed to write the groups of topic {}", self.name)))?;
+
+        let mut ends: Vec<u64> = ends.iter().map(|end| end.0).collect();
+        ends.resize(self.partitions as usize, 0);
+        self.delete_while(|_, oldest| {
+            oldest.is_below(&ends) && floors.as_ref().is_none_or(|floors| oldest.is_below(floors))
+        })
+    }
+
+    /// Deletes closed segments, oldest first and each durably before the next, so that a crash never leaves a gap.
+    fn delete_while(&self, may_go: impl Fn(&Index, &Segment) -> bool) -> Result<(), LogError> {
+        let _deleting = self.deleting.lock();
         loop {
-            let dropped = self.index.write().drop_oldest(|index, oldest| match &floors {
-                Some(floors) => oldest.is_below(floors),
-                None => index.length() > bytes_max || self.is_expired(oldest, retention),
-            });
+            let dropped = self.index.write().drop_oldest(&may_go);
             let Some(sequence) = dropped else { return Ok(()) };
             let path = segment::path(&self.dir, sequence);
             let action = || format!("failed to delete {}", path.display());

@@ -127,7 +127,9 @@ impl Writer {
     /// Writes a group and returns the offsets of each batch.
     fn commit(&mut self, batches: &[Batch]) -> Result<Vec<Vec<Offset>>, CommitError> {
         self.check_file()?;
-        if self.length >= self.topic.config.segment_bytes.as_u64() {
+        let is_full = self.length >= self.topic.config.segment_bytes.as_u64();
+        let is_closing = batches.iter().any(|batch| batch.records.is_empty());
+        if is_full || (is_closing && self.topic.index.read().last().oldest.is_some()) {
             self.begin_segment()?;
         }
         let group = self.place(batches);

@@ -229,7 +229,7 @@ async fn an_idle_topic_loses_its_committed_records_by_itself_also_after_a_restar
 
     let log = open_with_clock(dir.path(), &clock).await;
     assert!(!log.topic(TOPIC).unwrap().is_due_to_roll());
-    clock.advance(LocalLog::segment_age_max(RETENTION));
+    clock.advance(topic::segment_age_max(RETENTION));
     while start(&log, 0).await < 3 {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
