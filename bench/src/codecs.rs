@@ -127,7 +127,7 @@ impl Block {
 
     fn decode(&self, columns: &[usize], one_in: usize) -> Result<()> {
         for group in &self.groups {
-            let mut decoder = ColumnDecoder::new(group, &self.fetched, selected(group.rows(), one_in), None);
+            let mut decoder = ColumnDecoder::new(group, &self.fetched, selected(group.rows(), one_in), &[]);
             for column in columns {
                 if let Some(decoded) = decoder.column(*column).map_err(|error| anyhow!(error))? {
                     black_box(decoded.column.into_array()?);

@@ -125,8 +125,12 @@ async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Resul
     let (mut merged, mut bytes_out) = (0, 0);
     for _ in 0..rounds {
         let reader = BlockReader::new(Arc::clone(&store), ReaderConfig::default(), Metrics::default());
-        let limits =
-            CompactionLimits { input_rows_max: 300_000, trace_rows_max: 500_000, file_bytes_max: 256 << 20 };
+        let limits = CompactionLimits {
+            input_rows_max: 300_000,
+            trace_rows_max: 500_000,
+            group_bytes_max: 64 << 20,
+            file_bytes_max: 256 << 20,
+        };
         let (inputs, config) = (inputs.clone(), BlockConfig::default());
         let job = Compaction {
             elsewhere: Arc::default(),

@@ -139,10 +139,11 @@ impl Config {
         keys.into_iter().map(str::to_owned).collect()
     }
 
-    pub(crate) const fn limits(&self) -> CompactionLimits {
+    pub(crate) const fn limits(&self, group_bytes_max: usize) -> CompactionLimits {
         CompactionLimits {
             input_rows_max: self.input_rows_max,
             trace_rows_max: self.trace_rows_max,
+            group_bytes_max,
             file_bytes_max: self.block_bytes_max.0,
         }
     }

@@ -5,16 +5,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_compaction::SMALL_INPUT_BYTES_MAX;
+use vivace_compaction::{DECODED_COPIES, SMALL_INPUT_BYTES_MAX};
 use vivace_ledger::BlockMeta;
 use vivace_memory::{Governor, Part, Permit};
-use vivace_spans::slices::{ROW_GROUP_BYTES_MAX, Size};
+use vivace_spans::slices::Size;
 
 /// Memory of a row in the look-ahead: id, times and position.
 const AHEAD_ROW_BYTES: usize = 68;
 /// Memory of a trace in the plan of a compaction by time, which has no look-ahead.
-const PLANNED_TRACE_BYTES: usize = 48;
-/// Size of decoded rows as a multiple of their size in a file.
+const PLANNED_TRACE_BYTES: usize = 64;
+/// Memory for rewriting ordinary rows, as a multiple of their size in a file. It stands in until the footers are read.
 pub(crate) const DECODED_TIMES: usize = 16;
 /// Index and filters of an input.
 const INPUT_BYTES: usize = 512 << 10;
@@ -24,6 +24,9 @@ const FILE_BYTES: usize = 24 << 20;
 const FILE_TIMES: usize = 4;
 /// Smallest row group that is worth writing.
 const GROUP_ROWS_MIN: usize = 16_384;
+/// Bounds of a row group's decoded bytes. An ordinary one has fewer than the maximum, and a search reads it at once.
+const GROUP_BYTES_MIN: usize = 4 << 20;
+const GROUP_BYTES_MAX: usize = 64 << 20;
 /// How long a compaction that has the memory for its inputs waits for all that its output needs.
 const OUTPUT_WAIT: Duration = Duration::from_secs(10);
 /// The name of the waiter in the log line about memory.
@@ -38,8 +41,8 @@ pub(crate) struct Fitted {
     pub(crate) group_rows: usize,
     /// Memory for the inputs and their decoded rows.
     decode: usize,
-    /// The part of `decode` that is for decoded rows.
-    decoded_rows: usize,
+    /// Memory for the inputs as they are stored, and for their ids.
+    undecoded: usize,
     /// Memory for the row group and the file that are being written.
     encode: usize,
 }
@@ -47,7 +50,7 @@ pub(crate) struct Fitted {
 /// The reserved memory of a compaction.
 #[derive(Debug)]
 pub(crate) struct CompactionPermits {
-    _decode: Permit,
+    decode: Permit,
     _encode: Permit,
 }
 
@@ -86,12 +89,12 @@ fn need(inputs: &[Arc<BlockMeta>], group_rows: usize, ahead_rows: usize) -> Fitt
     let ahead = ahead_rows.min(rows).saturating_mul(AHEAD_ROW_BYTES);
     let ahead = ahead.max(traces.saturating_mul(PLANNED_TRACE_BYTES));
     let bytes = inputs.iter().map(|block| size(block.bytes)).fold(0, usize::saturating_add);
-    let decoded_rows = group.saturating_mul(DECODED_TIMES);
+    let undecoded = stored.saturating_add(ahead);
     Fitted {
         inputs: inputs.len(),
         group_rows,
-        decode: stored.saturating_add(ahead).saturating_add(decoded_rows),
-        decoded_rows,
+        decode: undecoded.saturating_add(group.saturating_mul(DECODED_TIMES)),
+        undecoded,
         encode: group.saturating_mul(2).saturating_add(bytes.saturating_mul(FILE_TIMES).min(FILE_BYTES)),
     }
 }
@@ -101,24 +104,26 @@ fn size(number: u64) -> usize {
 }
 
 impl Fitted {
-    /// The same merge with more memory, if the decoded `lists` of its inputs' row groups exceed the estimate.
-    /// Repetitive lists do, as they take next to nothing in a file.
-    pub(crate) fn enlarged_for(self, lists: &[Size], memory: &Governor) -> Option<Self> {
-        let total = lists.iter().map(|group| group.bytes).fold(0, usize::saturating_add);
-        let widest_row = lists.iter().map(|group| group.bytes / group.rows.max(1)).max()?;
-        let output_group =
-            widest_row.saturating_mul(self.group_rows).min(ROW_GROUP_BYTES_MAX.max(widest_row));
-        let decoded_rows = output_group.min(total);
+    /// The decoded bytes that are rewritten at once, so that they fit beside the inputs.
+    pub(crate) fn group_bytes(&self, memory: &Governor) -> usize {
+        let available = memory.most_patiently(Part::Decode).saturating_sub(self.undecoded);
+        (available / DECODED_COPIES).clamp(GROUP_BYTES_MIN, GROUP_BYTES_MAX)
+    }
 
-        let excess = decoded_rows.checked_sub(self.decoded_rows)?;
-        let decode = self.decode.saturating_add(excess).min(memory.most_patiently(Part::Decode));
-        (decode > self.decode).then_some(Self { decode, decoded_rows, ..self })
+    /// The same merge with the memory to rewrite row groups of these decoded sizes, `group_bytes` at a time.
+    pub(crate) fn for_decoded(self, groups: &[Size], group_bytes: usize, memory: &Governor) -> Self {
+        let total = groups.iter().map(|group| group.bytes).fold(0, usize::saturating_add);
+        let widest_row = groups.iter().map(|group| group.bytes / group.rows.max(1)).max().unwrap_or(0);
+        let at_once = widest_row.saturating_mul(self.group_rows).min(group_bytes.max(widest_row)).min(total);
+
+        let decode = self.undecoded.saturating_add(at_once.saturating_mul(DECODED_COPIES));
+        Self { decode: decode.min(memory.most_patiently(Part::Decode)).max(self.decode), ..self }
     }
 
     /// Reserves the memory; waits as long as needed. Cancel-safe.
     pub(crate) async fn reserve(&self, memory: &Arc<Governor>) -> CompactionPermits {
-        let _decode = memory.reserve_patiently(Part::Decode, self.decode, MERGE).await;
-        CompactionPermits { _decode, _encode: self.reserve_output(memory).await }
+        let decode = memory.reserve_patiently(Part::Decode, self.decode, MERGE).await;
+        CompactionPermits { decode, _encode: self.reserve_output(memory).await }
     }
 
     /// The ledger and the inputs of waiting merges may fill the budget, and neither returns memory. So in the end a
@@ -131,6 +136,21 @@ impl Fitted {
         let mut permit = memory.reserve_patiently(Part::Encode, self.encode.min(guaranteed), MERGE).await;
         permit.force_resize(self.encode);
         permit
+    }
+}
+
+impl CompactionPermits {
+    /// Adds what `fitted` needs beyond them, if that is free now. Like any merge, it leaves the headroom to queries.
+    pub(crate) fn try_enlarge(&mut self, fitted: &Fitted, memory: &Arc<Governor>) -> bool {
+        let lacking = fitted.decode.saturating_sub(self.decode.bytes());
+        if lacking == 0 {
+            return true;
+        }
+
+        let headroom = memory.most(Part::Decode).saturating_sub(memory.most_patiently(Part::Decode));
+        let Ok(mut more) = memory.reserve(Part::Decode, lacking + headroom) else { return false };
+        self.decode.merge(more.split(lacking));
+        true
     }
 }
 
@@ -174,16 +194,21 @@ mod tests {
     }
 
     #[test]
-    fn only_lists_beyond_the_estimate_enlarge_a_merge() {
-        let memory = memory(480, 64);
-        let fitted = fit(&memory, &blocks(4), 131_072, 300_000);
+    fn rows_that_compress_well_enlarge_a_merge_and_are_rewritten_in_smaller_groups() {
+        let ordinary = [Size { rows: 120_000, bytes: 18 * MIB }; 4];
+        let repetitive = [Size { rows: 120_000, bytes: 2000 * MIB }; 4];
 
-        let ordinary = [Size { rows: 120_000, bytes: 40 * MIB }; 4];
-        assert_eq!(fitted.enlarged_for(&ordinary, &memory), None);
+        for (decode_mib, group_mib) in [(480, 64), (200, 35)] {
+            let memory = memory(decode_mib, 64);
+            let fitted = fit(&memory, &blocks(4), 131_072, 300_000);
+            let group_bytes = fitted.group_bytes(&memory);
+            assert!(group_bytes / MIB >= group_mib, "{group_bytes}");
+            assert_eq!(fitted.for_decoded(&ordinary, group_bytes, &memory), fitted);
 
-        let repetitive = [Size { rows: 8, bytes: 120 * MIB }; 4];
-        let enlarged = fitted.enlarged_for(&repetitive, &memory).unwrap();
-        assert_eq!(enlarged.decode - fitted.decode, ROW_GROUP_BYTES_MAX - fitted.decoded_rows);
+            let enlarged = fitted.for_decoded(&repetitive, group_bytes, &memory);
+            assert_eq!(enlarged.decode, fitted.undecoded + DECODED_COPIES * group_bytes);
+            assert!(enlarged.decode <= decode_mib * MIB);
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -204,7 +229,7 @@ mod tests {
         let memory = Governor::new(Shares::exact(544, &parts));
         let _ledger = memory.reserve(Part::Ledger, 100).unwrap();
         let decode = memory.most(Part::Decode);
-        let fitted = Fitted { inputs: 2, group_rows: 1, decode, decoded_rows: 0, encode: 40 };
+        let fitted = Fitted { inputs: 2, group_rows: 1, decode, undecoded: 0, encode: 40 };
         let _permits = tokio::time::timeout(2 * OUTPUT_WAIT, fitted.reserve(&memory)).await.unwrap();
         assert_eq!(memory.used(Part::Encode), 40);
     }

@@ -11,14 +11,15 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_block::BlockError;
 use vivace_compaction::{
-    CompactedBlock, Compaction, CompactionInput, CompactionOutcome, KeepTraces, compact_opened, list_sizes,
-    open_inputs,
+    CompactedBlock, Compaction, CompactionInput, CompactionOutcome, KeepTraces, compact_opened,
+    decoded_sizes, open_inputs,
 };
 use vivace_ledger::{BlockMeta, KeptMinutes, PartitionState, block_path, delete_files};
 use vivace_model::block::BlockDescription;
 use vivace_model::{BlockId, OffsetRange, UnixNanos};
 use vivace_runtime::caught;
 use vivace_spans::BlockConfig;
+use vivace_spans::slices::Size;
 
 use crate::copies::Copies;
 use crate::error::{JobError, causes};
@@ -116,18 +117,22 @@ impl<'a> OutputWriter<'a> {
         let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
         let governor = &shared.dependencies.memory;
         let mut permits = fitted.reserve(governor).await;
-        let keep = self.retention_filter(inputs, fitted, retention, now).await?;
         let input = |block: &Arc<BlockMeta>| CompactionInput { path: block.path(), file_bytes: block.bytes };
         let mut files: Vec<_> = inputs.iter().map(input).collect();
 
         let mut scans = open_inputs(&shared.reader, &files).await?;
-        if let Some(enlarged) = fitted.enlarged_for(&list_sizes(&scans).await?, governor) {
+        let group_bytes = fitted.group_bytes(governor);
+        let enlarged =
+            fitted.for_decoded(&decoded_sizes(&scans, &shared.block).await?, group_bytes, governor);
+        if !permits.try_enlarge(&enlarged, governor) {
             // Merges that kept memory while they wait for more could block each other.
             drop((scans, permits));
             permits = enlarged.reserve(governor).await;
             scans = open_inputs(&shared.reader, &files).await?;
         }
 
+        let group_max = Size { rows: fitted.group_rows, bytes: group_bytes };
+        let keep = self.retention_filter(inputs, group_max, retention, now).await?;
         let copies = Box::pin(Copies::find(shared, self.state, inputs, &scans)).await?;
         scans.truncate(copies.inputs);
         files.truncate(copies.inputs);
@@ -136,7 +141,7 @@ impl<'a> OutputWriter<'a> {
             inputs: files,
             description: description(&inputs[..copies.inputs], now),
             config: BlockConfig { row_group_rows_max: fitted.group_rows, ..shared.block.clone() },
-            limits: shared.config.limits(),
+            limits: shared.config.limits(group_bytes),
             keep,
             elsewhere: Arc::clone(&copies.spans),
         };
@@ -155,7 +160,7 @@ impl<'a> OutputWriter<'a> {
     async fn retention_filter(
         &self,
         inputs: &[Arc<BlockMeta>],
-        fitted: Fitted,
+        group_max: Size,
         retention: Retention,
         now: UnixNanos,
     ) -> Result<Option<Arc<dyn KeepTraces>>, BlockError> {
@@ -164,9 +169,9 @@ impl<'a> OutputWriter<'a> {
         if filter.retention.has_classes() {
             let _alone = self.classifying.lock().await;
             let blocks: Vec<_> = self.state.blocks(tenant, None).collect();
-            let rows_max = fitted.group_rows.min(shared.config.limits().trace_rows_max);
+            let size_max = Size { rows: group_max.rows.min(shared.config.trace_rows_max), ..group_max };
             let classify = async {
-                SplitTraces::find(&shared.reader, &filter, inputs, &blocks).await?.classify(rows_max).await
+                SplitTraces::find(&shared.reader, &filter, inputs, &blocks).await?.classify(size_max).await
             };
             let classified = Box::pin(classify).await;
             filter.split = match classified {

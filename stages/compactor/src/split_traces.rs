@@ -1,4 +1,5 @@
-//! Finds the retention of traces that a compaction sees only in part: those that go on in other blocks.
+//! Finds the retention of traces that a compaction sees only in part: those that go on in other blocks, and
+//! those that it writes in parts.
 //! Owns: finding their fragments, and joining them. Does not own: the classes of traces (`retention`).
 //! Guarantee: all fragments in the partition's blocks count, unless the trace pauses for longer than [`PAUSE_MAX`].
 
@@ -7,13 +8,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::datatypes::Field;
 use vivace_block::{BlockError, BlockReader, BlockScan};
 use vivace_compaction::KeepTraces;
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Projection, TimeRange, TraceRuns, ran_during};
-use vivace_model::schema::{DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use vivace_model::{BlockId, UnixNanos};
+use vivace_spans::slices::Size;
 use vivace_spans::{assemble, trace_extents};
 
 use crate::retention::{RetentionFilter, end_of};
@@ -30,13 +33,22 @@ struct FragmentRows {
     rows: Range<u32>,
 }
 
+/// A row group that has fragments.
+#[derive(Debug)]
+struct FragmentGroup {
+    scan: BlockScan,
+    number: usize,
+    /// Decoded bytes of an average row: in the columns that classes need, and at most in a compaction.
+    classified_row_bytes: usize,
+    rewritten_row_bytes: usize,
+}
+
 /// The search for the fragments of traces that a compaction may drop.
 #[derive(Debug)]
 pub(crate) struct SplitTraces<'a> {
     reader: &'a BlockReader,
     filter: &'a RetentionFilter,
-    /// The row groups that have fragments.
-    groups: Vec<(BlockScan, usize)>,
+    groups: Vec<FragmentGroup>,
     fragments: Vec<FragmentRows>,
     /// The time of all fragments, with a pause before and after it.
     window: Option<TimeRange>,
@@ -130,7 +142,16 @@ impl<'a> SplitTraces<'a> {
                 self.fragments.push(FragmentRows { trace: runs.ids()[trace], group, rows });
                 self.widen(extents[trace], block_end);
             }
-            self.groups.push((scan.clone(), group));
+
+            let is_attribute = |field: &Field| AttributeScope::parse_column(field.name()).is_some();
+            self.groups.push(FragmentGroup {
+                scan: scan.clone(),
+                number: group,
+                classified_row_bytes: scan
+                    .projected_row_bytes(group, &self.filter.retention.columns())
+                    .await?,
+                rewritten_row_bytes: scan.decoded_size(group).await?.row_bytes(is_attribute),
+            });
         }
         Ok(())
     }
@@ -142,11 +163,11 @@ impl<'a> SplitTraces<'a> {
         *window = window.start.min(start)..window.end.max(end);
     }
 
-    /// How long each trace is kept that has several fragments. At most `rows_max` rows are in memory at once. A trace
-    /// with more cannot be classified, so it gets the longest retention.
+    /// How long each trace is kept that has several fragments, or more bytes than `size_max`. At most that size is in
+    /// memory at once. A trace whose classes need more cannot be classified, so it gets the longest retention.
     pub(crate) async fn classify(
         mut self,
-        rows_max: usize,
+        size_max: Size,
     ) -> Result<HashMap<[u8; 16], Duration>, BlockError> {
         let mut fragments = std::mem::take(&mut self.fragments);
         let sort = move || {
@@ -154,24 +175,37 @@ impl<'a> SplitTraces<'a> {
             fragments
         };
         let fragments = vivace_compute::run(sort).await;
-        let (mut times, mut batch, mut batch_rows) = (HashMap::new(), Vec::new(), 0);
+        let exceeds = |size: Size| size.rows > size_max.rows || size.bytes > size_max.bytes;
+
+        let mut times = HashMap::new();
+        let mut batch = Vec::new();
+        let mut batch_size = Size::default();
         for trace in fragments.chunk_by(same_trace) {
-            let rows: usize = trace.iter().map(|fragment| fragment.rows.len()).sum();
-            if rows > rows_max {
+            let size = self.size_of(trace, |group| group.classified_row_bytes);
+            if exceeds(size) {
                 times.insert(trace[0].trace, Duration::MAX);
-            } else if trace.len() > 1 {
-                if batch_rows + rows > rows_max {
+            } else if trace.len() > 1 || exceeds(self.size_of(trace, |group| group.rewritten_row_bytes)) {
+                batch_size += size;
+                if exceeds(batch_size) {
                     times.extend(self.times_of(&std::mem::take(&mut batch)).await?);
-                    batch_rows = 0;
+                    batch_size = size;
                 }
                 batch.extend(trace);
-                batch_rows += rows;
             }
         }
         if !batch.is_empty() {
             times.extend(self.times_of(&batch).await?);
         }
         Ok(times)
+    }
+
+    fn size_of(&self, trace: &[FragmentRows], row_bytes: impl Fn(&FragmentGroup) -> usize) -> Size {
+        let mut size = Size::default();
+        for FragmentRows { group, rows, .. } in trace {
+            let bytes = rows.len().saturating_mul(row_bytes(&self.groups[*group as usize]));
+            size += Size { rows: rows.len(), bytes };
+        }
+        size
     }
 
     /// Reads fragments that are sorted by trace, and joins them.
@@ -183,8 +217,8 @@ impl<'a> SplitTraces<'a> {
         let retention = self.filter.retention.clone();
         let (columns, mut batches) = (retention.columns(), Vec::new());
         for (group, rows) in reads {
-            let (scan, group) = &self.groups[group as usize];
-            let batch = scan.columns(*group, &columns, Some(&rows)).await?;
+            let FragmentGroup { scan, number, .. } = &self.groups[group as usize];
+            let batch = scan.columns(*number, &columns, Some(&rows)).await?;
             batches.push((0..batch.num_rows(), batch));
         }
         let classify = move || {

@@ -76,8 +76,12 @@ pub struct RedactLimits {
 
 impl Default for RedactLimits {
     fn default() -> Self {
-        let merge =
-            CompactionLimits { input_rows_max: 300_000, trace_rows_max: 100_000, file_bytes_max: u64::MAX };
+        let merge = CompactionLimits {
+            input_rows_max: 300_000,
+            trace_rows_max: 100_000,
+            group_bytes_max: 32 << 20,
+            file_bytes_max: u64::MAX,
+        };
         Self { traces_max: 100_000, candidates_max: 500_000, batch_bytes_max: 16 << 20, merge }
     }
 }

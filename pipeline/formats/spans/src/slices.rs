@@ -10,9 +10,9 @@ use std::ops::AddAssign;
 
 use crate::BlockConfig;
 
-/// Maximum bytes of the lists of a row group, unless a single row has more. Arrow's list offsets end at 2 GiB.
+/// Maximum decoded bytes of a row group, unless a single row has more. Arrow's list offsets end at 2 GiB.
 pub const ROW_GROUP_BYTES_MAX: usize = 128 << 20;
-/// A slice whose lists take this much is not small, however few rows it has.
+/// A slice that takes this much is not small, however few rows it has.
 const SMALL_BYTES_MAX: usize = ROW_GROUP_BYTES_MAX / 16;
 /// Minimum duration of a long trace, however short slices are.
 const LONG_NANOS_MIN: u64 = 30_000_000_000;
@@ -22,7 +22,7 @@ const LONG_NANOS_MIN: u64 = 30_000_000_000;
 pub struct Size {
     /// Number of rows.
     pub rows: usize,
-    /// Bytes of the rows' lists.
+    /// Decoded bytes of the rows. An open block counts only their lists.
     pub bytes: usize,
 }
 
@@ -45,6 +45,7 @@ pub struct Slicer {
     /// Slices have between three quarters and one and a half times as many rows, if there are enough.
     rows: usize,
     rows_max: usize,
+    bytes_max: usize,
 }
 
 impl AddAssign for Size {
@@ -59,7 +60,18 @@ impl Slicer {
     /// Cuts by the limits in `config`.
     pub fn new(config: &BlockConfig) -> Self {
         let rows_max = config.row_group_rows_max;
-        Self { rows: config.slice_rows.min(rows_max), rows_max }
+        Self { rows: config.slice_rows.min(rows_max), rows_max, bytes_max: ROW_GROUP_BYTES_MAX }
+    }
+
+    /// Cuts row groups of fewer bytes than [`ROW_GROUP_BYTES_MAX`].
+    #[must_use]
+    pub fn within(self, bytes_max: usize) -> Self {
+        Self { bytes_max: bytes_max.min(ROW_GROUP_BYTES_MAX), ..self }
+    }
+
+    /// Maximum decoded bytes of a row group, unless a single row has more.
+    pub const fn bytes_max(self) -> usize {
+        self.bytes_max
     }
 
     /// Upper bound of the traces in a slice.
@@ -69,7 +81,7 @@ impl Slicer {
 
     /// Whether a row group of this size should be joined with others: each has its own dictionaries and metadata.
     pub const fn is_small(self, size: Size) -> bool {
-        size.rows * 2 < self.rows && size.bytes < SMALL_BYTES_MAX
+        size.rows * 2 < self.rows && size.bytes < SMALL_BYTES_MAX && size.bytes < self.bytes_max / 2
     }
 
     /// Whether a row group has room for more rows. An empty one takes any.
@@ -77,7 +89,7 @@ impl Slicer {
     pub const fn has_room(self, size: Size, more: Size) -> bool {
         size.rows == 0
             || (size.rows + more.rows <= self.rows_max
-                && size.bytes.saturating_add(more.bytes) <= ROW_GROUP_BYTES_MAX)
+                && size.bytes.saturating_add(more.bytes) <= self.bytes_max)
     }
 
     /// The numbers of the traces of each slice, ascending. A trace that is too large for a row group is alone.
@@ -141,7 +153,7 @@ mod tests {
 
     use super::*;
 
-    const SLICER: Slicer = Slicer { rows: 4, rows_max: 10 };
+    const SLICER: Slicer = Slicer { rows: 4, rows_max: 10, bytes_max: ROW_GROUP_BYTES_MAX };
 
     /// Traces of two rows and one second, which start at these seconds.
     fn traces(starts: &[u64]) -> Vec<SlicedTrace> {

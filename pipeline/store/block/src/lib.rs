@@ -20,7 +20,8 @@ pub use file_metadata::as_newer_version;
 pub use file_schema::file_name;
 pub use metrics::Metrics;
 pub use reader::{
-    BlockReader, BlockScan, LoadedGroup, LoadedRows, PinnedGroup, Probed, ReaderConfig, TraceRows,
+    BlockReader, BlockScan, DecodedSize, LoadedGroup, LoadedRows, PinnedGroup, Probed, READ_BYTES_MAX,
+    ReaderConfig, TraceRows,
 };
 pub use reader::{ReadStats, merge_ranges};
 #[doc(hidden)]

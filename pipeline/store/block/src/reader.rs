@@ -40,7 +40,7 @@ use self::metadata_cache::MetadataCache;
 use self::range_cache::RangeCache;
 pub use self::ranges::merge_ranges;
 use self::scan::ScanCache;
-pub use self::scan::{BlockScan, LoadedGroup, LoadedRows, PinnedGroup};
+pub use self::scan::{BlockScan, DecodedSize, LoadedGroup, LoadedRows, PinnedGroup, READ_BYTES_MAX};
 use self::trace_rows::{Lookup, LookupGroup};
 use crate::{BlockError, Metrics};
 

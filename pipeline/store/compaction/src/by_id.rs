@@ -10,7 +10,6 @@
 mod inputs;
 
 use vivace_block::{BlockError, BlockScan};
-use vivace_spans::slices::Slicer;
 
 use self::inputs::Inputs;
 use super::block_files::{BlockFiles, Written};
@@ -38,7 +37,7 @@ pub(super) async fn merge(
     files: BlockFiles,
     outputs: &mut Outputs<'_>,
 ) -> Result<(BlockFiles, RowCounts), BlockError> {
-    let mut inputs = Inputs::new(scans, &files.merge.limits);
+    let mut inputs = Inputs::new(scans, &files.merge.limits, &files.target);
     let (window, pending, counts) = Default::default();
     let mut builder = RowGroupBuilder { files, window, next: 0, pending, checked_rows: 0, counts };
     loop {
@@ -56,7 +55,8 @@ impl RowGroupBuilder {
     /// Sets the next traces. All earlier ones must have been used.
     fn feed(&mut self, ranges: Vec<InputRange>) -> Result<(), BlockError> {
         let mut window = MergeWindow::new(ranges, &self.files.target, &self.files.merge.elsewhere)?;
-        window.traces = window.traces.iter().flat_map(|rows| window.parts(rows.clone())).collect();
+        let slicer = self.files.merge.slicer();
+        window.traces = window.traces.iter().flat_map(|rows| window.parts(rows.clone(), slicer)).collect();
         self.counts.duplicates += window.duplicates;
         self.pending.begin_window();
         (self.window, self.next) = (window, 0);
@@ -84,7 +84,7 @@ impl RowGroupBuilder {
 
     /// Moves traces from the window to the pending rows. Returns whether the row group is full.
     fn fill(&mut self) -> bool {
-        let slicer = Slicer::new(&self.files.merge.config);
+        let slicer = self.files.merge.slicer();
         while let Some(rows) = self.window.traces.get(self.next) {
             if !slicer.has_room(self.pending.size(), self.window.size(rows.clone())) {
                 return true;

@@ -4,9 +4,9 @@
 //! Guarantee: a trace is in one row group and one file, unless it is larger than a row group.
 //!
 //! Memory, at most:
-//! - 48 bytes for each trace of each input while the compaction is planned, and 8 for each that is rewritten;
-//! - for a window of `row_group_rows_max` rows, or one larger trace: encoded row groups with four times as many rows.
-//!   Of row groups that add less, the rows are decoded.
+//! - 64 bytes for each trace of each input while the compaction is planned, and 8 for each that is rewritten;
+//! - for a window of `row_group_rows_max` rows and `group_bytes_max` bytes, or one larger trace: encoded row groups
+//!   with four times as many rows. Of row groups that add less, or are larger than a window, the rows are decoded.
 
 mod plan;
 mod slice_builder;
@@ -22,7 +22,7 @@ use vivace_block::{BlockError, BlockScan, LoadedGroup};
 use vivace_model::block::{BlockLayout, BlockStats};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
-use vivace_spans::slices::{Size, Slicer};
+use vivace_spans::slices::Size;
 use vivace_spans::{numbers, trace_runs};
 
 use self::plan::{PlannedFragment, PlannedGroup, Step, TraceKeys};
@@ -64,7 +64,7 @@ pub(super) fn may_copy(scan: &BlockScan, group: usize, merge: &Compaction) -> bo
 
     scan.layout() == BlockLayout::ByTime
         && (scan.has_checksums() || is_redaction)
-        && !Slicer::new(&merge.config).is_small(Size { rows: scan.rows(group), bytes: 0 })
+        && !merge.slicer().is_small(Size { rows: scan.rows(group), bytes: 0 })
         && merge.keep.as_ref().is_none_or(may_keep_all)
 }
 
@@ -98,7 +98,9 @@ pub(super) async fn merge_groups(
     let keys = TraceKeys::new(files.merge.description.created);
     // Late spans make the first start of a row group much earlier than the rest.
     groups.sort_by_key(|group| group.scan.start_bounds(group.number).map(|(_, last)| last));
-    let (target, steps) = (Arc::clone(&files.target), steps(&groups, keys, &files.merge).await?);
+    let target = Arc::clone(&files.target);
+    let window_bytes_max = files.merge.slicer().bytes_max();
+    let steps = steps(&groups, keys, &files.merge, &target).await?;
     let mut builder = SliceBuilder::new(files);
     let mut copies = Vec::new();
     for step in steps {
@@ -106,10 +108,11 @@ pub(super) async fn merge_groups(
             Step::Copy { group, stats } => copies.push((&groups[group], stats)),
             Step::Rewrite { fragments, carry_over } => {
                 builder = copy(std::mem::take(&mut copies), builder, outputs).await?;
-                let reads =
-                    fragments.into_iter().map(|(group, traces)| groups[group].read(traces, keys, &target));
+                let reads = fragments
+                    .into_iter()
+                    .map(|(group, traces)| groups[group].read(traces, keys, &target, window_bytes_max));
                 let ranges =
-                    stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE).try_collect().await?;
+                    stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE).try_concat().await?;
                 (builder, ()) = compute(builder, move |builder| builder.feed(ranges, carry_over)).await?;
                 builder = outputs.write_all(builder, SliceBuilder::advance).await?;
             }
@@ -141,9 +144,14 @@ async fn copy(
 }
 
 /// Reads the trace ids of all row groups, and plans the compaction.
-async fn steps(groups: &[InputGroup], keys: TraceKeys, merge: &Compaction) -> Result<Vec<Step>, BlockError> {
-    let (slicer, has_filter) = (Slicer::new(&merge.config), merge.keep.is_some());
-    let reads = groups.iter().zip(0..).map(|(group, number)| group.summarize(number, keys, merge));
+async fn steps(
+    groups: &[InputGroup],
+    keys: TraceKeys,
+    merge: &Compaction,
+    target: &OutputSchema,
+) -> Result<Vec<Step>, BlockError> {
+    let (slicer, has_filter) = (merge.slicer(), merge.keep.is_some());
+    let reads = groups.iter().zip(0..).map(|(group, number)| group.summarize(number, keys, merge, target));
     let mut summaries = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
     let (mut planned, mut fragments) = (Vec::new(), Vec::new());
     while let Some((group, more)) = summaries.try_next().await? {
@@ -162,8 +170,10 @@ impl InputGroup {
         planned: u32,
         keys: TraceKeys,
         merge: &Compaction,
+        target: &OutputSchema,
     ) -> Result<(PlannedGroup, Vec<PlannedFragment>), BlockError> {
-        let row_bytes = retry(|| self.scan.list_bytes(self.number)).await?;
+        let size = retry(|| self.scan.decoded_size(self.number)).await?;
+        let row_bytes = size.row_bytes(|field| target.demotes(field));
         let mut columns = Projection { fixed: [TRACE_ID].into(), ..Projection::default() };
         if self.may_copy {
             columns.fixed.extend([SPAN_ID, START_TIME, DURATION_NANOS]);
@@ -179,8 +189,13 @@ impl InputGroup {
             let mut fragments = Vec::new();
             for (trace, id) in runs.ids().iter().enumerate() {
                 if selection.as_ref().is_none_or(|selection| selection.selects(id)) {
-                    let rows = runs.rows_of(trace).len() as u32;
-                    fragments.push(PlannedFragment { trace: keys.of(id), group: planned, rows });
+                    let rows = runs.rows_of(trace);
+                    fragments.push(PlannedFragment {
+                        trace: keys.of(id),
+                        group: planned,
+                        first_row: rows.start as u32,
+                        rows: rows.len() as u32,
+                    });
                 }
             }
 
@@ -207,11 +222,12 @@ impl InputGroup {
         traces: Vec<u64>,
         keys: TraceKeys,
         target: &Arc<OutputSchema>,
-    ) -> Result<InputRange, BlockError> {
+        window_bytes_max: usize,
+    ) -> Result<Vec<InputRange>, BlockError> {
         let loaded = retry(|| self.scan.load(self.number)).await?;
         let (rows, target) = (self.scan.rows(self.number), Arc::clone(target));
         let is_selected = move |id: &[u8; 16]| traces.binary_search(&keys.of(id)).is_ok();
-        vivace_compute::run(move || select(loaded, rows, is_selected, &target)).await
+        vivace_compute::run(move || select(loaded, rows, is_selected, &target, window_bytes_max)).await
     }
 }
 
@@ -229,8 +245,10 @@ fn select(
     rows: usize,
     is_selected: impl Fn(&[u8; 16]) -> bool,
     target: &OutputSchema,
-) -> Result<InputRange, BlockError> {
-    let input = Arc::new(InputRows::stored(Arc::new(loaded), 0..rows)?);
+    window_bytes_max: usize,
+) -> Result<Vec<InputRange>, BlockError> {
+    let stored_bytes = loaded.stored_bytes();
+    let input = Arc::new(InputRows::stored(Arc::new(loaded), 0..rows, target)?);
     let (mut ranges, mut start) = (Vec::new(), 0);
     for trace in input.traces().chunk_by(|a, b| a == b) {
         if is_selected(&trace[0]) {
@@ -238,9 +256,24 @@ fn select(
         }
         start += trace.len();
     }
-    if ranges.iter().map(Range::len).sum::<usize>() * KEPT_ONE_IN >= rows {
-        return Ok((input, ranges));
+
+    let row_bytes = input.row_bytes();
+    let selected_rows: usize = ranges.iter().map(Range::len).sum();
+    let is_worth_keeping =
+        selected_rows * KEPT_ONE_IN >= rows && rows.saturating_mul(row_bytes.decoded) <= window_bytes_max;
+    // A trace may be larger than a window. Its rows are adjacent, so each part needs few pages.
+    let is_large_trace = ranges.len() == 1 && selected_rows.saturating_mul(row_bytes.decoded) > stored_bytes;
+    if is_worth_keeping || is_large_trace {
+        return Ok(vec![(input, ranges)]);
     }
-    let selected: Vec<InputRow> = ranges.into_iter().flatten().map(|row| (0, row as u32)).collect();
-    Ok(InputRows::memory(gather_rows(&[input], &selected, target)?)?.all())
+
+    // A read decompresses all pages that have any of its rows, so it takes the traces of only one stretch.
+    let stretch_rows = (window_bytes_max / READS_AT_ONCE / row_bytes.decoded.max(1)).max(1);
+    let input = [input];
+    let stretches = ranges.chunk_by(|trace, next| trace.start / stretch_rows == next.start / stretch_rows);
+    let decoded = stretches.map(|traces| {
+        let selected: Vec<InputRow> = traces.iter().cloned().flatten().map(|row| (0, row as u32)).collect();
+        Ok(InputRows::memory(gather_rows(&input, &selected, target)?, row_bytes)?.all())
+    });
+    decoded.collect()
 }

@@ -19,6 +19,9 @@ use super::outputs::Outputs;
 use super::retry::retry;
 use crate::{CompactedBlock, Compaction, CompactionLimits, SelectTraces};
 
+/// Decoded bytes of a row group that is written.
+const GROUP_BYTES_MAX: usize = 16 << 20;
+
 /// A block from which traces are extracted.
 #[derive(Clone, Debug)]
 pub struct ExtractInput {
@@ -54,6 +57,7 @@ pub fn extract(
     let limits = CompactionLimits {
         input_rows_max: config.row_group_rows_max,
         trace_rows_max: config.row_group_rows_max,
+        group_bytes_max: GROUP_BYTES_MAX,
         file_bytes_max: u64::MAX,
     };
     let merge = Compaction {

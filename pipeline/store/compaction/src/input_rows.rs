@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array, new_null_array};
 use arrow::compute::take;
-use arrow::datatypes::{DataType, Fields, Int32Type, Int64Type, TimestampNanosecondType};
-use vivace_block::{BlockError, LoadedGroup, LoadedRows};
+use arrow::datatypes::{DataType, Field, Fields, Int32Type, Int64Type, TimestampNanosecondType};
+use vivace_block::{BlockError, DecodedSize, LoadedGroup, LoadedRows};
 use vivace_model::schema::{
-    DURATION_NANOS, KIND, NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, PARENT_SPAN_ID, SPAN_ID,
-    START_TIME, TRACE_ID,
+    AttributeScope, DURATION_NANOS, INSTRUMENTATION_ATTRIBUTES, KIND, NESTED_SET_LEFT, NESTED_SET_PARENT,
+    NESTED_SET_RIGHT, PARENT_SPAN_ID, RESOURCE_ATTRIBUTES, SPAN_ID, START_TIME, TRACE_ID,
 };
 use vivace_parquet::Column;
+
+use super::output_schema::OutputSchema;
 
 /// The columns that are kept in memory, and their indexes.
 const KEYS: [&str; 9] = [
@@ -45,8 +47,31 @@ pub(super) type InputRange = (Arc<InputRows>, Vec<Range<usize>>);
 pub(super) struct InputRows {
     keys: Vec<ArrayRef>,
     rows: usize,
-    list_bytes: usize,
+    row_bytes: RowBytes,
     rest: OtherColumns,
+}
+
+/// The average size of a row.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RowBytes {
+    /// In the columns of the output.
+    pub(super) decoded: usize,
+    /// As a message of OTLP, which shares only its resource and its scope with others.
+    pub(super) message: usize,
+}
+
+impl RowBytes {
+    fn of(size: &DecodedSize, target: &OutputSchema) -> Self {
+        let is_of_span = |field: &Field| {
+            let scope = AttributeScope::parse_column(field.name()).map(|(scope, _)| scope);
+            scope.is_none_or(|scope| scope == AttributeScope::Span)
+                && ![RESOURCE_ATTRIBUTES, INSTRUMENTATION_ATTRIBUTES].contains(&field.name().as_str())
+        };
+        Self {
+            decoded: size.row_bytes(|field| target.demotes(field)),
+            message: size.row_bytes(|field| target.demotes(field) || is_of_span(field)),
+        }
+    }
 }
 
 /// Storage of the other columns.
@@ -60,7 +85,11 @@ enum OtherColumns {
 
 impl InputRows {
     /// Reads rows of a row group. CPU-bound.
-    pub(super) fn stored(group: Arc<LoadedGroup>, rows: Range<usize>) -> Result<Self, BlockError> {
+    pub(super) fn stored(
+        group: Arc<LoadedGroup>,
+        rows: Range<usize>,
+        target: &OutputSchema,
+    ) -> Result<Self, BlockError> {
         let (start, count) = (rows.start, rows.len());
         let mut stored = group.rows(vec![rows]);
         let fields = stored.fields().iter().enumerate();
@@ -71,18 +100,20 @@ impl InputRows {
             found.map_err(BlockError::encode)
         };
         let keys = keys.map(|column| column.map_or(Ok(None), &mut key));
-        Self::new(keys, count, OtherColumns::Stored(group, start))
+        Self::new(keys, count, RowBytes::of(group.size(), target), OtherColumns::Stored(group, start))
     }
 
-    /// Rows of a batch that the compaction has built.
-    pub(super) fn memory(batch: RecordBatch) -> Result<Self, BlockError> {
+    /// Rows of a batch that the compaction has built. They keep the size that they had in their input, so that it
+    /// is known beforehand which traces are written in parts.
+    pub(super) fn memory(batch: RecordBatch, row_bytes: RowBytes) -> Result<Self, BlockError> {
         let keys = KEYS.map(|name| batch.column_by_name(name).map(Arc::clone));
-        Self::new(keys.map(Ok), batch.num_rows(), OtherColumns::Memory(batch))
+        Self::new(keys.map(Ok), batch.num_rows(), row_bytes, OtherColumns::Memory(batch))
     }
 
     fn new(
         keys: [Result<Option<ArrayRef>, BlockError>; KEYS.len()],
         rows: usize,
+        row_bytes: RowBytes,
         rest: OtherColumns,
     ) -> Result<Self, BlockError> {
         let key = |(array, name): (Result<Option<ArrayRef>, BlockError>, &str)| match array? {
@@ -95,14 +126,7 @@ impl InputRows {
         if let Some((_, name)) = required.into_iter().find(|(array, _)| array.null_count() > 0) {
             return Err(BlockError::value(name, "a row has no value"));
         }
-        let list_bytes = match &rest {
-            OtherColumns::Stored(group, _) => group.list_bytes(),
-            OtherColumns::Memory(batch) => {
-                let lists = batch.columns().iter().filter(|array| array.data_type().is_nested());
-                lists.map(|array| array.get_array_memory_size()).sum::<usize>() / rows.max(1)
-            }
-        };
-        let source = Self { keys, rows, list_bytes, rest };
+        let source = Self { keys, rows, row_bytes, rest };
         if !source.traces().is_sorted() {
             return Err(BlockError::value(TRACE_ID, "rows are not sorted by it"));
         }
@@ -119,9 +143,8 @@ impl InputRows {
         (Arc::new(self), vec![rows])
     }
 
-    /// Average bytes of a row's lists.
-    pub(super) const fn list_bytes(&self) -> usize {
-        self.list_bytes
+    pub(super) const fn row_bytes(&self) -> RowBytes {
+        self.row_bytes
     }
 
     pub(super) fn traces(&self) -> &[[u8; 16]] {

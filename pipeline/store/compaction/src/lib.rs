@@ -14,7 +14,7 @@
 //!
 //! Memory, besides what `by_id` or `by_time` has of the inputs:
 //! - the files of small inputs;
-//! - the current output row group, encoded (and decoded if a filter is set, or if it is the first of a file);
+//! - the current output row group, encoded, and [`DECODED_COPIES`] times decoded;
 //! - 24 MiB of an output file, and its footer, indexes and bloom filters.
 
 mod block_files;
@@ -47,7 +47,7 @@ use vivace_model::UnixNanos;
 use vivace_model::block::{BlockDescription, BlockLayout, BlockStats};
 use vivace_model::scan::TraceRuns;
 use vivace_spans::BlockConfig;
-use vivace_spans::slices::Size;
+use vivace_spans::slices::{Size, Slicer};
 
 use self::block_files::BlockFiles;
 pub use self::extract::{ExtractInput, ExtractedBlock, extract};
@@ -58,6 +58,9 @@ pub use self::stored_elsewhere::{StoredElsewhere, Suspects};
 
 /// An input of at most this size is read with one request, and stays in memory.
 pub const SMALL_INPUT_BYTES_MAX: u64 = 4 << 20;
+/// The peak memory of rewriting rows, as a multiple of their decoded size: the decompressed pages, the arrays of the
+/// inputs, those of the output, and the spare capacity of growing buffers.
+pub const DECODED_COPIES: usize = 4;
 /// Inputs that are opened concurrently.
 const OPENED_AT_ONCE: usize = 8;
 
@@ -77,6 +80,8 @@ pub struct CompactionLimits {
     pub input_rows_max: usize,
     /// A trace with more rows is written in parts.
     pub trace_rows_max: usize,
+    /// Decoded bytes of the rows that are rewritten at once, and so of a row group. A larger trace is written in parts.
+    pub group_bytes_max: usize,
     /// A file of this size gets no further row group.
     pub file_bytes_max: u64,
 }
@@ -154,6 +159,12 @@ pub struct Compaction {
     pub elsewhere: Arc<StoredElsewhere>,
 }
 
+impl Compaction {
+    fn slicer(&self) -> Slicer {
+        Slicer::new(&self.config).within(self.limits.group_bytes_max)
+    }
+}
+
 /// A block that a compaction wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompactedBlock {
@@ -220,20 +231,24 @@ pub async fn open_inputs(
     stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await
 }
 
-/// The decoded lists of the blocks' row groups. Reads no rows.
+/// The decoded sizes of the blocks' row groups in a compaction of them. Reads no rows.
 ///
 /// # Errors
 /// As [`BlockReader::trace`].
-pub async fn list_sizes(scans: &[BlockScan]) -> Result<Vec<Size>, BlockError> {
+pub async fn decoded_sizes(scans: &[BlockScan], config: &BlockConfig) -> Result<Vec<Size>, BlockError> {
+    let mut columns = Vec::with_capacity(scans.len());
+    for scan in scans {
+        columns.push(retry(|| scan.promoted()).await?);
+    }
+    let target = OutputSchema::choose(&columns, 1, config.columns_max);
+
     let mut sizes = Vec::new();
     for scan in scans {
         for group in 0..scan.row_groups() {
-            let rows = scan.rows(group);
-            let row_bytes = retry(|| scan.list_bytes(group)).await?;
-            sizes.push(Size { rows, bytes: rows.saturating_mul(row_bytes) });
+            let size = retry(|| scan.decoded_size(group)).await?;
+            sizes.push(Size { rows: scan.rows(group), bytes: size.bytes(|field| target.demotes(field)) });
         }
     }
-
     Ok(sizes)
 }
 

@@ -6,13 +6,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_block::BlockError;
-use vivace_spans::slices::{ROW_GROUP_BYTES_MAX, Size, SlicedTrace};
+use vivace_spans::slices::{Size, SlicedTrace, Slicer};
 use vivace_spans::{Node, Numbering, content_hashes, duplicate_rows};
 
 use super::column_gatherer::{NO_ROW, gather_rows};
 use super::input_rows::{InputRange, InputRow, InputRows};
 use super::output_schema::OutputSchema;
-use super::stored_elsewhere::{COMPARED_ROWS, StoredElsewhere};
+use super::stored_elsewhere::{StoredElsewhere, compared_rows};
 
 /// Complete traces in order.
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ impl MergeWindow {
         window.inputs = ranges.into_iter().map(|(input, _)| input).collect();
         if !candidates.is_empty() || !shared_rows.is_empty() {
             let mut is_duplicate = window.find_duplicates(&candidates, target)?;
-            for positions in shared_rows.chunks(COMPARED_ROWS) {
+            for positions in shared_rows.chunks(compared_rows(&window.inputs)) {
                 for (position, hash) in positions.iter().zip(window.content_hashes(positions, target)?) {
                     is_duplicate[*position] |= elsewhere.has_content(hash);
                 }
@@ -95,13 +95,17 @@ impl MergeWindow {
     /// The approximate size of some rows.
     pub(super) fn size(&self, rows: Range<usize>) -> Size {
         let bytes =
-            self.rows[rows.clone()].iter().map(|(input, _)| self.inputs[*input as usize].list_bytes());
+            self.rows[rows.clone()].iter().map(|(input, _)| self.inputs[*input as usize].row_bytes().decoded);
         Size { rows: rows.len(), bytes: bytes.sum() }
     }
 
-    /// The rows of a trace, split if their lists are too large for a row group.
-    pub(super) fn parts(&self, rows: Range<usize>) -> impl Iterator<Item = Range<usize>> + use<> {
-        let parts = self.size(rows.clone()).bytes.div_ceil(ROW_GROUP_BYTES_MAX).max(1);
+    /// The rows of a trace, split if they have too many bytes for a row group.
+    pub(super) fn parts(
+        &self,
+        rows: Range<usize>,
+        slicer: Slicer,
+    ) -> impl Iterator<Item = Range<usize>> + use<> {
+        let parts = self.size(rows.clone()).bytes.div_ceil(slicer.bytes_max()).max(1);
         let step = rows.len().div_ceil(parts).max(1);
         rows.clone().step_by(step).map(move |start| start..rows.end.min(start + step))
     }
@@ -147,9 +151,10 @@ impl MergeWindow {
         target: &OutputSchema,
     ) -> Result<Vec<bool>, BlockError> {
         let mut is_duplicate = vec![false; self.rows.len()];
+        let rows_at_once = compared_rows(&self.inputs);
         while !candidates.is_empty() {
             let mut positions = Vec::new();
-            while positions.len() < COMPARED_ROWS
+            while positions.len() < rows_at_once
                 && let Some(range) = candidates.split_off_first()
             {
                 positions.extend(range.clone());

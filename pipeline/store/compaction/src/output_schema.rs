@@ -69,11 +69,14 @@ impl OutputSchema {
 
     /// Whether it has each of an input's attribute columns that has a value, with the same type.
     pub(super) fn includes(&self, input: &[(Field, u64)]) -> bool {
-        input.iter().filter(|(_, rows)| *rows > 0).all(|(field, _)| {
-            let column =
-                AttributeScope::parse_column(field.name()).and_then(|(scope, key)| self.column(scope, key));
-            column.is_some_and(|column| self.schema.field(column).data_type() == field.data_type())
-        })
+        !input.iter().any(|(field, rows)| *rows > 0 && self.demotes(field))
+    }
+
+    /// Whether the values of an input's column move to an overflow list, where each row has its own copy.
+    pub(super) fn demotes(&self, field: &Field) -> bool {
+        let Some((scope, key)) = AttributeScope::parse_column(field.name()) else { return false };
+        self.column(scope, key)
+            .is_none_or(|column| self.schema.field(column).data_type() != field.data_type())
     }
 
     /// The number of a fixed column.

@@ -16,7 +16,7 @@ use vivace_spans::slices::Size;
 use vivace_spans::trace_runs;
 
 use super::column_gatherer::{ColumnGatherer, NO_ROW, batch_of};
-use super::input_rows::{InputRow, InputRows};
+use super::input_rows::{InputRow, InputRows, RowBytes};
 use super::merge_window::MergeWindow;
 use super::output_schema::OutputSchema;
 use crate::KeepTraces;
@@ -31,13 +31,13 @@ pub(super) struct PendingRows {
     nested: [Vec<i32>; 3],
     /// The row of each trace's root span, see [`MergeWindow::roots`].
     roots: Vec<u32>,
-    /// Approximate bytes of all rows' lists.
-    list_bytes: usize,
+    /// Approximate decoded bytes of all rows.
+    bytes: usize,
 }
 
 impl PendingRows {
     pub(super) const fn size(&self) -> Size {
-        Size { rows: self.rows.len(), bytes: self.list_bytes }
+        Size { rows: self.rows.len(), bytes: self.bytes }
     }
 
     /// Prepares for rows of a new window.
@@ -59,7 +59,7 @@ impl PendingRows {
         };
         let first = self.rows.len();
         self.rows.extend(window.rows[rows.clone()].iter().map(here));
-        self.list_bytes += window.size(rows.clone()).bytes;
+        self.bytes += window.size(rows.clone()).bytes;
         // The root span may be in another part.
         let here = |root: &u32| rows.contains(&(*root as usize));
         let root =
@@ -138,12 +138,14 @@ impl PendingRows {
         let root = |root: &mut u32| *root = places.get(*root as usize).copied().unwrap_or(NO_ROW);
         self.roots.iter_mut().for_each(root);
         self.nested.iter_mut().for_each(|values| retain(values, keep));
-        self.list_bytes = self.list_bytes / keep.len().max(1) * self.rows.len();
+        self.bytes = self.bytes / keep.len().max(1) * self.rows.len();
     }
 
     /// A copy of the rows, so that their inputs, which may be much larger, can be dropped.
     pub(super) fn in_memory(&self, target: &OutputSchema) -> Result<InputRows, BlockError> {
-        InputRows::memory(self.batch(target)?)
+        let decoded = self.bytes / self.rows.len().max(1);
+        let message = self.inputs.iter().map(|input| input.row_bytes().message).max().unwrap_or(0);
+        InputRows::memory(self.batch(target)?, RowBytes { decoded, message })
     }
 
     /// The same rows, [in memory](Self::in_memory).

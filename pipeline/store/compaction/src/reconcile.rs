@@ -116,10 +116,7 @@ impl<'a> ReconciledRows<'a> {
     fn demoted(&mut self, scope: AttributeScope) -> Result<Vec<(String, ArrayRef)>, BlockError> {
         let demotes = |(number, field): (usize, &FieldRef)| {
             let (_, key) = AttributeScope::parse_column(field.name()).filter(|(of, _)| *of == scope)?;
-            let place = self.target.column(scope, key);
-            let stays =
-                place.is_some_and(|place| self.target.schema.field(place).data_type() == field.data_type());
-            (!stays).then(|| (number, key.to_owned()))
+            self.target.demotes(field).then(|| (number, key.to_owned()))
         };
         let numbers: Vec<(usize, String)> =
             self.rows.fields().iter().enumerate().filter_map(demotes).collect();

@@ -24,7 +24,9 @@ use crate::output_schema::OutputSchema;
 use crate::retry::retry;
 
 /// Approximate number of rows that are decoded to messages at once. A message takes a few kilobytes.
-pub(super) const COMPARED_ROWS: usize = 4096;
+const COMPARED_ROWS_MAX: usize = 4096;
+/// They are fewer if their messages would take more than this.
+const COMPARED_BYTES_MAX: usize = 8 << 20;
 /// With more suspects, a compaction takes no further input. Each takes up to 64 bytes.
 const SUSPECTS_MAX: usize = 500_000;
 /// If more row groups of a block have the times of suspects, its Bloom filters are asked first.
@@ -211,18 +213,24 @@ impl StoredElsewhere {
         let all_rows = 0..scan.rows(group);
 
         let hash = move || {
-            let input = [Arc::new(InputRows::stored(Arc::new(loaded), all_rows)?)];
             let target = OutputSchema::choose(&[columns], 1, usize::MAX);
+            let input = [Arc::new(InputRows::stored(Arc::new(loaded), all_rows, &target)?)];
 
             let traces = rows.iter().map(|(_, row)| input[0].traces()[*row as usize]).collect();
             let mut contents = Vec::with_capacity(rows.len());
-            for rows in rows.chunks(COMPARED_ROWS) {
+            for rows in rows.chunks(compared_rows(&input)) {
                 contents.extend(content_hashes(&gather_rows(&input, rows, &target)?)?);
             }
             Ok(Self { traces, contents })
         };
         vivace_compute::run(hash).await
     }
+}
+
+/// How many rows of these inputs are decoded to messages at once.
+pub(super) fn compared_rows(inputs: &[Arc<InputRows>]) -> usize {
+    let widest = inputs.iter().map(|input| input.row_bytes().message).max().unwrap_or(0);
+    (COMPARED_BYTES_MAX / widest.max(1)).clamp(1, COMPARED_ROWS_MAX)
 }
 
 async fn read_keys(scan: &BlockScan, group: usize) -> Result<RecordBatch, BlockError> {

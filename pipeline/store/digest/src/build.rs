@@ -8,6 +8,7 @@ use vivace_ledger::BlockMeta;
 use vivace_model::scan::Projection;
 
 use crate::samples::Draft;
+use crate::section_builder::runs_within;
 use crate::{
     DigestError, DigestFolder, DigestId, DigestMeta, DigestWriter, JoinInput, Relocation, RowGroup,
     SectionBuilder, SectionKind, SectionReader, attributes, trace_ids,
@@ -82,18 +83,18 @@ impl Builders {
         let pinned = scan.pin(number).await?;
         let with_trace_ids = true;
         pinned.prefetch(&[&projection], with_trace_ids, None).await?;
-        let columns = Box::pin(scan.encoded_columns(number, &projection));
-        let (runs, (batch, encoded)) = try_join(scan.runs(number), columns).await?;
-        drop(pinned);
 
-        let group = RowGroup { block, number: number as u32, batch, encoded, runs };
-        vivace_compute::run(move || {
-            for builder in &mut self.builders {
-                builder.add(&group)?;
-            }
-            Ok(self)
-        })
-        .await
+        for rows in scan.bounded_reads(number, &projection).await? {
+            let columns = Box::pin(scan.encoded_columns(number, &projection, rows.clone()));
+            let (runs, (batch, encoded)) = try_join(scan.runs(number), columns).await?;
+
+            let group =
+                RowGroup { block, number: number as u32, batch, encoded, runs: runs_within(&runs, &rows) };
+            let add =
+                move || self.builders.iter_mut().try_for_each(|builder| builder.add(&group)).map(|()| self);
+            self = vivace_compute::run(add).await?;
+        }
+        Ok(self)
     }
 
     /// Writes and ends all sections.

@@ -1,5 +1,6 @@
 //! The trait of the builders that compute sections from rows, and their input.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -9,7 +10,7 @@ use vivace_model::scan::{Projection, TraceRuns};
 
 use crate::{DigestError, DigestWriter};
 
-/// All rows of a row group.
+/// The rows of a row group. One that is large once it is decoded comes in parts.
 #[derive(Debug)]
 pub(crate) struct RowGroup {
     /// The position of its block in the digest.
@@ -22,6 +23,19 @@ pub(crate) struct RowGroup {
     pub(crate) encoded: Vec<(FieldRef, EncodedColumn)>,
     /// The id and the rows of each trace.
     pub(crate) runs: Arc<TraceRuns>,
+}
+
+/// The traces that have these rows, as if there were no others.
+pub(crate) fn runs_within(runs: &Arc<TraceRuns>, rows: &Range<usize>) -> Arc<TraceRuns> {
+    if rows.len() == runs.rows() {
+        return Arc::clone(runs);
+    }
+
+    let clipped = runs.ids().iter().enumerate().map(|(trace, id)| {
+        let own = runs.rows_of(trace);
+        (id, own.end.min(rows.end).saturating_sub(own.start.max(rows.start)))
+    });
+    Arc::new(TraceRuns::of_runs(clipped.filter(|(_, count)| *count > 0)))
 }
 
 /// Computes one or more sections. Its methods run on a compute thread.

@@ -33,6 +33,8 @@ pub const CONTEXT: u64 = 2 * CLOSE_SLACK.as_secs() * SECOND;
 
 /// Assembling gets half of the memory, and takes about half of this for each row.
 const BYTES_PER_ASSEMBLED_ROW: usize = 1024;
+/// Wide rows need this many times their decoded size instead.
+const ASSEMBLED_COPIES: usize = 4;
 /// Looking up more traces reads most of the indexes of two days. Where roots are never sent, that finds nothing, so a
 /// sample is looked up first.
 const UNSAMPLED_TRACES_MAX: usize = 1024;
@@ -141,35 +143,55 @@ async fn count(
 ) -> Result<Box<RowTally>, DigestError> {
     let projection = tally.counter.projection().clone();
 
-    for pass in fragments.passes(ids, tally.counter.memory_bytes() / BYTES_PER_ASSEMBLED_ROW) {
-        let mut groups = fragments.groups.iter();
-        let mut next = Box::pin(read_next(fragments, &mut groups, &pass, &projection)).await?;
+    let row_bytes = Box::pin(fragments.split_row_bytes(&projection)).await?;
+    let rows_max = tally.counter.memory_bytes() / BYTES_PER_ASSEMBLED_ROW.max(ASSEMBLED_COPIES * row_bytes);
+
+    for pass in fragments.passes(ids, rows_max) {
+        let mut reads = Reads { fragments, groups: fragments.groups.iter(), pass: &pass, current: None };
+        let mut next = Box::pin(reads.next(&projection)).await?;
 
         while let Some(ReadGroup { rows, fragments: own }) = next {
             let counting = vivace_compute::run(move || tally.add_fragments(&rows, &own).map(|()| tally));
-            let reading = Box::pin(read_next(fragments, &mut groups, &pass, &projection));
-            (tally, next) = try_join(counting, reading).await?;
+            (tally, next) = try_join(counting, Box::pin(reads.next(&projection))).await?;
         }
         tally = vivace_compute::run(move || tally.add_assembled().map(|()| tally)).await?;
     }
     Ok(tally)
 }
 
-/// Reads the next of the row groups that has any trace of the pass.
-async fn read_next(
-    fragments: &Fragments,
-    groups: &mut std::slice::Iter<'_, FoundRowGroup>,
-    pass: &Pass,
-    projection: &Projection,
-) -> Result<Option<ReadGroup>, DigestError> {
-    for group in groups {
-        let fragments = fragments.of_pass(group, pass);
-        if !fragments.is_empty() {
-            let rows = merge_ranges(fragments.iter().map(|fragment| fragment.rows.clone()));
-            return Ok(Some(ReadGroup { rows: group.rows.read(projection, rows).await?, fragments }));
+/// Reads the traces of a pass, row group by row group. One that is large once it is decoded takes several reads.
+struct Reads<'a> {
+    fragments: &'a Fragments,
+    groups: std::slice::Iter<'a, FoundRowGroup>,
+    pass: &'a Pass,
+    /// A row group, and the fragments of each read of it that is left, the last first.
+    current: Option<(&'a FoundRowGroup, Vec<Vec<Fragment>>)>,
+}
+
+impl Reads<'_> {
+    async fn next(&mut self, projection: &Projection) -> Result<Option<ReadGroup>, DigestError> {
+        loop {
+            if let Some((group, reads)) = &mut self.current
+                && let Some(fragments) = reads.pop()
+            {
+                let rows = merge_ranges(fragments.iter().map(|fragment| fragment.rows.clone()));
+                return Ok(Some(ReadGroup { rows: group.rows.read(projection, rows).await?, fragments }));
+            }
+
+            let Some(group) = self.groups.next() else { return Ok(None) };
+            let mut fragments = self.fragments.of_pass(group, self.pass);
+            if fragments.is_empty() {
+                continue;
+            }
+
+            let mut reads = Vec::new();
+            for rows in group.rows.bounded_reads(projection).await?.into_iter().rev() {
+                let first = fragments.partition_point(|fragment| fragment.rows.start < rows.start);
+                reads.extend((first < fragments.len()).then(|| fragments.split_off(first)));
+            }
+            self.current = Some((group, reads));
         }
     }
-    Ok(None)
 }
 
 /// Adds the distant fragments of the open traces. Returns the traces that were not followed.

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use tracing::debug;
-use vivace_compaction::list_sizes;
+use vivace_block::READ_BYTES_MAX;
+use vivace_compaction::DECODED_COPIES;
 use vivace_digest::{DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, build, derive, join};
 use vivace_ledger::BlockMeta;
 use vivace_memory::Part;
@@ -78,12 +79,16 @@ async fn memory_bytes(shared: &Shared, job: &DigestJob) -> Result<u64, DigestErr
     Ok(largest_group + tables + entries)
 }
 
-/// The memory of a block's largest row group. Repetitive lists are tiny in a file, so they are counted by the footer.
+/// The memory of the largest read of a block. Rows that compress well are tiny in a file, so the footer has a say.
 async fn decoded_group_bytes(shared: &Shared, block: &BlockMeta) -> Result<u64, DigestError> {
     let rows = block.rows.min(shared.block.row_group_rows_max as u64);
-    let estimate = block.bytes.div_ceil(block.rows.max(1)) * rows * DECODED_TIMES as u64;
+    let mut largest = block.bytes.div_ceil(block.rows.max(1)) * rows * DECODED_TIMES as u64;
 
     let scan = shared.reader.open(&block.path(), block.bytes).await?;
-    let lists = list_sizes(&[scan]).await?;
-    Ok(lists.iter().map(|group| group.bytes as u64).fold(estimate, u64::max))
+    for group in 0..scan.row_groups() {
+        let size = scan.decoded_size(group).await?;
+        let read_bytes = size.bytes(|_| false).min(READ_BYTES_MAX).max(size.row_bytes(|_| false));
+        largest = largest.max(read_bytes.saturating_mul(DECODED_COPIES) as u64);
+    }
+    Ok(largest)
 }

@@ -13,6 +13,8 @@ pub struct Chunk {
     pub range: Range<u64>,
     /// Their size when they are decompressed.
     pub uncompressed_bytes: u64,
+    /// The length of all its strings, however often they repeat; 0 if the footer does not tell.
+    pub string_bytes: u64,
     /// Number of values and nulls. A list may have more than the row group has rows.
     pub values: u64,
     /// No value is less than this one, which is encoded plainly and without a length.
@@ -76,6 +78,7 @@ impl Chunk {
             (4..=7 | 9 | 11 | 15, _) => integers.read(thrift, id, of),
             (12, Type::Struct) => chunk.read_statistics(thrift, footer),
             (13, Type::List) => thrift.structs(|thrift| chunk.read_encoding(thrift)),
+            (16, Type::Struct) => chunk.read_sizes(thrift),
             (14, _) => {
                 let start = thrift.position();
                 integers.read(thrift, id, of).map(|()| chunk.filter_field = start..thrift.position())
@@ -102,6 +105,14 @@ impl Chunk {
             (3, _) => thrift.unsigned(of).map(|nulls| self.nulls = Some(nulls)),
             (5, Type::Bytes) => thrift.bytes().map(|max| self.max = Some(footer.slice_ref(max))),
             (6, Type::Bytes) => thrift.bytes().map(|min| self.min = Some(footer.slice_ref(min))),
+            _ => thrift.skip(of),
+        })
+    }
+
+    /// Reads a `SizeStatistics`.
+    fn read_sizes(&mut self, thrift: &mut Thrift<'_>) -> Result<(), ThriftError> {
+        thrift.fields(|thrift, id, of| match id {
+            1 => thrift.unsigned(of).map(|bytes| self.string_bytes = bytes),
             _ => thrift.skip(of),
         })
     }

@@ -34,8 +34,8 @@ pub struct ColumnDecoder<'a> {
     rows: Vec<Range<usize>>,
     /// Number of selected rows.
     count: usize,
-    /// The cached state of each leaf.
-    kept: Option<&'a [LeafCache]>,
+    /// The state of each leaf that is cached.
+    kept: &'a [Option<LeafCache>],
     /// Leaves that are not decoded.
     left_out: &'a [usize],
     filter: Option<ElementFilter<'a>>,
@@ -60,13 +60,13 @@ pub(super) enum Plan<'a> {
 }
 
 impl<'a> ColumnDecoder<'a> {
-    /// Selects rows by ascending ranges. `kept` has the state of each leaf if the row group is read in parts.
+    /// Selects rows by ascending ranges. If the row group is read in parts, `kept` has the state of its leaves.
     #[must_use]
     pub fn new(
         group: &'a RowGroup,
         fetched: &'a Arc<Fetched>,
         rows: Vec<Range<usize>>,
-        kept: Option<&'a [LeafCache]>,
+        kept: &'a [Option<LeafCache>],
     ) -> Self {
         let count = rows.iter().map(Range::len).sum();
         Self { group, fetched, rows, count, kept, left_out: &[], filter: None, pages: Pages::new(group) }
@@ -114,7 +114,7 @@ impl<'a> ColumnDecoder<'a> {
     pub(super) fn read_leaves(&mut self, column: usize) -> Decoded<Vec<usize>> {
         let mut present = Vec::new();
         for leaf in self.group.file().leaves[column].clone() {
-            if !self.left_out.contains(&leaf) && self.read(leaf, self.kept.map(|kept| &kept[leaf]))? {
+            if !self.left_out.contains(&leaf) && self.read(leaf, self.cache(leaf))? {
                 present.push(leaf);
             }
         }
@@ -155,7 +155,11 @@ impl<'a> ColumnDecoder<'a> {
 
     /// Where the values of a leaf's dictionary are kept.
     fn known(&self, leaf: usize) -> Option<&'a OnceLock<ArrayRef>> {
-        self.kept.map(|kept| &kept[leaf].values)
+        self.cache(leaf).map(|cache| &cache.values)
+    }
+
+    fn cache(&self, leaf: usize) -> Option<&'a LeafCache> {
+        self.kept.get(leaf)?.as_ref()
     }
 
     pub(super) fn decode(&self, column: usize, plan: &Plan<'_>) -> Decoded<Column> {

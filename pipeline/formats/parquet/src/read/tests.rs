@@ -66,12 +66,12 @@ impl File {
         Self { batch, plain, group, fetched: Arc::new(fetched) }
     }
 
-    fn decoder<'a>(&'a self, rows: &[Range<usize>], kept: Option<&'a [LeafCache]>) -> ColumnDecoder<'a> {
+    fn decoder<'a>(&'a self, rows: &[Range<usize>], kept: &'a [Option<LeafCache>]) -> ColumnDecoder<'a> {
         ColumnDecoder::new(&self.group, &self.fetched, rows.to_vec(), kept)
     }
 
     /// Decodes rows, and compares them with those that were written.
-    fn check(&self, rows: &[Range<usize>], kept: Option<&[LeafCache]>) {
+    fn check(&self, rows: &[Range<usize>], kept: &[Option<LeafCache>]) {
         let mut decoder = self.decoder(rows, kept);
         let numbers: UInt32Array = rows.iter().cloned().flatten().map(|row| row as u32).collect();
         let fields = self.batch.schema_ref().fields().iter();
@@ -145,11 +145,11 @@ proptest! {
     #[test]
     fn our_decoders_read_what_was_written(file in files(), steps in steps()) {
         let all = 0..file.batch.num_rows();
-        file.check(slice::from_ref(&all), None);
+        file.check(slice::from_ref(&all), &[]);
         let ranges = ranges(&steps, all.end);
-        file.check(&ranges, None);
-        let kept: Vec<LeafCache> = file.group.file().schema().columns().iter().map(|_| LeafCache::default()).collect();
-        ranges.iter().for_each(|range| file.check(slice::from_ref(range), Some(&kept)));
+        file.check(&ranges, &[]);
+        let kept: Vec<_> = file.group.file().schema().columns().iter().map(|_| Some(LeafCache::default())).collect();
+        ranges.iter().for_each(|range| file.check(slice::from_ref(range), &kept));
     }
 
     /// A zero cuts off the rest of the page.
@@ -160,7 +160,7 @@ proptest! {
         changes in prop::collection::vec((any::<Index>(), any::<u8>()), 1..5),
     ) {
         let ranges = ranges(&steps, file.batch.num_rows());
-        let mut decoder = file.decoder(&ranges, None);
+        let mut decoder = file.decoder(&ranges, &[]);
         for column in 0..file.batch.num_columns() {
             let present = decoder.read_leaves(column).unwrap();
             for leaf in &present {

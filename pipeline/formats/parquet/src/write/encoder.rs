@@ -29,7 +29,7 @@ use crate::rle::{bit_width, put_numbers};
 
 /// Maximum size of a chunk's dictionary. Beyond it, the Parquet library writes the rest of the chunk without one.
 pub const DICTIONARY_BYTES_MAX: usize = 1 << 20;
-/// Maximum size of a dictionary of large values, far below the limit of a page.
+/// Maximum size of a dictionary whose values repeat, far below the limit of a page.
 const SHARED_BYTES_MAX: usize = 1 << 30;
 /// A bloom filter starts with room for at most this many times its values, and is then folded to fit them.
 const FILTER_ROOM: u64 = 4;
@@ -142,8 +142,8 @@ impl Encoder {
             DataType::FixedSizeBinary(16) => self.ids::<16>(leaf, array, cells, dictionary),
             DataType::Int64 if is_delta => self.deltas::<Int64Type>(leaf, array, cells),
             DataType::Timestamp(..) if is_delta => self.deltas::<TimestampNanosecondType>(leaf, array, cells),
-            _ if !dictionary => Err(EncodeError::Unsupported),
             DataType::Dictionary(..) => self.strings(leaf, array.as_dictionary(), cells),
+            _ if !dictionary => Err(EncodeError::Unsupported),
             DataType::Utf8 => {
                 let texts = array.as_string::<i32>();
                 self.hashed(leaf, |place| texts.value(place), cells)
@@ -191,7 +191,8 @@ impl Encoder {
         column: &EncodedColumn,
         cells: &impl LeafValues,
     ) -> Result<EncodedChunk, EncodeError> {
-        if !self.properties.dictionary_enabled(leaf.path()) {
+        if !self.properties.dictionary_enabled(leaf.path()) && *column.values().data_type() != DataType::Utf8
+        {
             return Err(EncodeError::Unsupported);
         }
         let places = renumber(column.numbers(), column.values().len(), &mut self.numbers);
@@ -214,7 +215,7 @@ impl Encoder {
             DataType::Utf8 => {
                 let texts = array.as_string::<i32>();
                 let values: Vec<&str> = places.iter().map(|place| texts.value(*place)).collect();
-                self.dictionary(leaf, cells, &values)
+                self.texts(leaf, cells, &values)
             }
             DataType::Int32 => self.dictionary(leaf, cells, &pick::<Int32Type>(array, places)),
             DataType::UInt32 => self.dictionary(leaf, cells, &pick::<UInt32Type>(array, places)),
@@ -281,24 +282,39 @@ impl Encoder {
     ) -> Result<EncodedChunk, EncodeError> {
         let (mut by_view, mut by_content) = (HashMap::new(), HashMap::new());
         let mut values: Vec<&[u8]> = Vec::new();
-        let (mut all, mut distinct) = (0, 0);
         cells.map_into(&mut self.numbers, |place| {
             let view = array.views()[place];
-            let number = *by_view.entry(view).or_insert_with(|| {
+            *by_view.entry(view).or_insert_with(|| {
                 let value = array.value(place);
                 *by_content.entry(value).or_insert_with(|| {
-                    distinct += value.len();
                     values.push(value);
                     values.len() as u32 - 1
                 })
-            });
-            all += values[number as usize].len();
-            number
+            })
         });
-        if all < 2 * distinct {
-            return self.dictionary(leaf, cells, &values);
+        self.texts(leaf, cells, &values)
+    }
+
+    /// Encodes `self.numbers` and the strings they refer to. Strings that repeat get a dictionary of any size, since
+    /// without one they would take many times the memory that they take now.
+    fn texts<V: PlainValue + AsRef<[u8]>>(
+        &mut self,
+        leaf: &ColumnDescPtr,
+        cells: &impl LeafValues,
+        values: &[V],
+    ) -> Result<EncodedChunk, EncodeError> {
+        let is_enabled = self.properties.dictionary_enabled(leaf.path());
+        let plain_bytes = |value: &V| size_of::<u32>() + value.as_ref().len();
+        let distinct_bytes: usize = values.iter().map(plain_bytes).sum();
+        if is_enabled && distinct_bytes <= DICTIONARY_BYTES_MAX {
+            return self.dictionary(leaf, cells, values);
         }
-        self.dictionary_within(leaf, cells, &values, SHARED_BYTES_MAX)
+
+        let all_bytes: usize = self.numbers.iter().map(|number| plain_bytes(&values[*number as usize])).sum();
+        if all_bytes < 2 * distinct_bytes.max(DICTIONARY_BYTES_MAX) {
+            return Err(EncodeError::Unsupported);
+        }
+        self.dictionary_within(leaf, cells, values, SHARED_BYTES_MAX)
     }
 
     /// Encodes `self.numbers` and the values they refer to.

@@ -8,6 +8,7 @@ mod check_unread;
 mod column_decoder;
 mod column_filter;
 mod condition;
+mod decoded_size;
 mod elements;
 mod encoded;
 mod group;
@@ -40,6 +41,7 @@ use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
 use vivace_spans::{any_folded, extents_by, trace_extents, unfolded};
 
+pub use self::decoded_size::{DecodedSize, READ_BYTES_MAX};
 use self::elements::{Unneeded, lacks_large};
 use self::group::{Group, LastUsed};
 pub use self::loaded_row_group::{LoadedGroup, LoadedRows};

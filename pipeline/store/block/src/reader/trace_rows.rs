@@ -123,7 +123,7 @@ impl LookupGroup {
 
     /// A column of ids, by its name.
     fn ids(&self, fetched: &Arc<Fetched>, name: &str, rows: &Range<usize>) -> Decoded<Column> {
-        let mut decoder = ColumnDecoder::new(&self.row_group, fetched, vec![rows.clone()], None);
+        let mut decoder = ColumnDecoder::new(&self.row_group, fetched, vec![rows.clone()], &[]);
         let found = decoder.column(self.index.schema.index_of(name)?)?.ok_or("it has no ids")?;
         Ok(self.metrics.counted(found))
     }
@@ -135,7 +135,7 @@ impl LookupGroup {
         let left_out: Vec<usize> =
             self.leaves().filter(|leaf| !self.reads(*leaf) || is_unused(*leaf)).collect();
         let batch =
-            |rows| self.batch(ColumnDecoder::new(&self.row_group, fetched, rows, None).without(&left_out));
+            |rows| self.batch(ColumnDecoder::new(&self.row_group, fetched, rows, &[]).without(&left_out));
         in_batches(rows).into_iter().map(batch).collect()
     }
 

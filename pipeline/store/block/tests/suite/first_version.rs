@@ -75,7 +75,12 @@ async fn they_are_read_and_become_new_ones() {
     let reader = BlockReader::new(Arc::clone(&store), ReaderConfig::default(), Metrics::default());
     let rows = reader.trace(&input.path, input.file_bytes, &id).await.unwrap();
     assert_eq!(&attributes(&rows.batches), expected);
-    let limits = CompactionLimits { input_rows_max: 10, trace_rows_max: 10, file_bytes_max: 1 << 20 };
+    let limits = CompactionLimits {
+        input_rows_max: 10,
+        trace_rows_max: 10,
+        group_bytes_max: usize::MAX,
+        file_bytes_max: 1 << 20,
+    };
     let job = Compaction {
         elsewhere: Arc::default(),
         layout: BlockLayout::ById,

@@ -93,7 +93,7 @@ proptest! {
         let single_block = open(&data, &config).scan(&everything(), None).unwrap();
         block_on(async {
             let blocks = Blocks::new(&parts, &config, &layouts).await;
-            let limits = CompactionLimits { input_rows_max: input_rows, trace_rows_max: 1 << 20, file_bytes_max };
+            let limits = CompactionLimits { input_rows_max: input_rows, file_bytes_max, ..LARGE };
             let outcome = blocks.merge(&config, limits, None).await;
             let batches = blocks.read(&outcome).await;
             assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&data));
@@ -119,7 +119,7 @@ proptest! {
         let config = BlockConfig { row_group_rows_max: 2, page_rows_max: 2, ..BlockConfig::default() };
         block_on(async {
             let blocks = Blocks::new(&parts, &config, &layouts).await;
-            let limits = CompactionLimits { input_rows_max: 2, trace_rows_max: 2, file_bytes_max: 1 << 30 };
+            let limits = CompactionLimits { input_rows_max: 2, trace_rows_max: 2, ..LARGE };
             let outcome = blocks.merge(&config, limits, None).await;
             let batches = blocks.read(&outcome).await;
             assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&only(&data, |n| place(n) != 3)));

@@ -115,8 +115,12 @@ impl Stored {
     }
 
     async fn merge(&self, config: &BlockConfig) -> CompactionInput {
-        let limits =
-            CompactionLimits { input_rows_max: 1 << 20, trace_rows_max: 1 << 20, file_bytes_max: 1 << 30 };
+        let limits = CompactionLimits {
+            input_rows_max: 1 << 20,
+            trace_rows_max: 1 << 20,
+            group_bytes_max: usize::MAX,
+            file_bytes_max: 1 << 30,
+        };
         let (inputs, description) = (self.inputs.clone(), description(1));
         let job = Compaction {
             elsewhere: Arc::default(),

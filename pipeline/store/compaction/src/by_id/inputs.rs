@@ -11,6 +11,7 @@ use vivace_model::schema::TRACE_ID;
 
 use crate::CompactionLimits;
 use crate::input_rows::{InputRange, InputRows};
+use crate::output_schema::OutputSchema;
 use crate::retry::retry;
 
 /// Inputs that are read concurrently.
@@ -28,6 +29,7 @@ pub(super) struct Inputs {
 #[derive(Debug)]
 struct Input {
     scan: BlockScan,
+    target: Arc<OutputSchema>,
     /// The current row group.
     loaded: Option<Arc<LoadedGroup>>,
     /// Position of the next read.
@@ -44,9 +46,16 @@ struct LoadedRange {
 }
 
 impl Inputs {
-    pub(super) fn new(scans: Vec<BlockScan>, limits: &CompactionLimits) -> Self {
+    pub(super) fn new(scans: Vec<BlockScan>, limits: &CompactionLimits, target: &Arc<OutputSchema>) -> Self {
         let rows = (limits.input_rows_max / scans.len().max(1)).max(1);
-        let input = |scan| Input { scan, loaded: None, group: 0, row: 0, slices: VecDeque::new() };
+        let input = |scan| Input {
+            scan,
+            target: Arc::clone(target),
+            loaded: None,
+            group: 0,
+            row: 0,
+            slices: VecDeque::new(),
+        };
         let list = scans.into_iter().map(input).collect();
         Self { list, rows, trace_rows_max: limits.trace_rows_max.max(1) }
     }
@@ -139,7 +148,8 @@ impl Input {
             if self.row == total {
                 (self.group, self.row, self.loaded) = (self.group + 1, 0, None);
             }
-            let input_rows = vivace_compute::run(move || InputRows::stored(loaded, range)).await?;
+            let target = Arc::clone(&self.target);
+            let input_rows = vivace_compute::run(move || InputRows::stored(loaded, range, &target)).await?;
             if self.last().zip(input_rows.traces().first()).is_some_and(|(last, first)| last > *first) {
                 let reason = format!("rows of {} are not sorted by it", self.scan.path());
                 return Err(BlockError::value(TRACE_ID, reason));

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// A row group of an input.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlannedGroup {
-    /// Average bytes of a row's lists.
+    /// Decoded bytes of an average row.
     pub(super) row_bytes: usize,
     /// The statistics of a row group that may be copied. It is copied unless it shares a trace with another.
     pub(super) stats: Option<BlockStats>,
@@ -25,6 +25,7 @@ pub(super) struct PlannedFragment {
     /// See [`TraceKeys`].
     pub(super) trace: u64,
     pub(super) group: u32,
+    pub(super) first_row: u32,
     pub(super) rows: u32,
 }
 
@@ -91,7 +92,8 @@ pub(super) fn steps(
     let traces = fragments.chunk_by(|a, b| a.trace == b.trace);
     let (mut traces, large): (Vec<_>, Vec<_>) =
         traces.partition(|trace| size(groups, trace).rows <= trace_rows_max);
-    traces.sort_by_key(|trace| trace[0].group);
+    // If a row group fills several windows, each then needs only some of its pages.
+    traces.sort_by_key(|trace| (trace[0].group, trace[0].first_row));
     let windows = windows(groups, &traces, slicer);
     // A retention filter may leave few rows of each slice, so the last window carries over, too.
     let carrying = if has_filter { windows.len() } else { windows.len().saturating_sub(1) };
@@ -180,7 +182,10 @@ mod tests {
     /// The steps for row groups with these traces, two rows each; windows have eight rows, and traces at most four.
     fn planned(groups: &[&[u64]], has_filter: bool) -> Vec<Step> {
         let of_group = |(traces, group): (&&[u64], u32)| -> Vec<PlannedFragment> {
-            traces.iter().map(|trace| PlannedFragment { trace: *trace, group, rows: 2 }).collect()
+            traces
+                .iter()
+                .map(|trace| PlannedFragment { trace: *trace, group, first_row: 0, rows: 2 })
+                .collect()
         };
         let fragments = groups.iter().zip(0..).flat_map(of_group).collect();
         let group = |traces: &&[u64]| PlannedGroup {

@@ -39,7 +39,7 @@ struct Slice {
 impl SliceBuilder {
     pub(super) fn new(files: BlockFiles) -> Self {
         let (counts, window, slices, carried_over) = Default::default();
-        Self { slicer: Slicer::new(&files.merge.config), files, counts, window, slices, carried_over }
+        Self { slicer: files.merge.slicer(), files, counts, window, slices, carried_over }
     }
 
     /// Sets the next traces. All earlier ones must have been used.
@@ -49,8 +49,11 @@ impl SliceBuilder {
         let traces: Vec<_> = window.traces.iter().map(|rows| window.sliced(rows.clone())).collect();
         for slice in self.slicer.slices(&traces) {
             let rows = |trace: &usize| window.traces[*trace].clone();
-            let parts: Vec<_> =
-                if slice.len() == 1 { window.parts(rows(&slice[0])).collect() } else { Vec::new() };
+            let parts: Vec<_> = if slice.len() == 1 {
+                window.parts(rows(&slice[0]), self.slicer).collect()
+            } else {
+                Vec::new()
+            };
             if parts.len() > 1 {
                 self.slices
                     .extend(parts.into_iter().map(|part| Slice { traces: vec![part], carry_over: false }));

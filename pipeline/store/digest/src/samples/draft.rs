@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use futures::future::try_join;
 use hashbrown::HashSet;
 use object_store::path::Path;
 use prost::Message;
@@ -21,6 +20,7 @@ use super::embedded::EmbeddedFile;
 use super::header::{Header, PART_BYTES, TIERS, Tier, TierFile};
 use super::read::TierBlock;
 use super::roster::{Member, Roster, is_drawn, random_number, sum_up};
+use crate::section_builder::runs_within;
 use crate::{DigestError, DigestFolder, DigestWriter, SectionKind, SectionReader};
 
 /// The rare traces of a tier have at most one span for this many of its usual traces.
@@ -265,23 +265,32 @@ async fn draw_rare(
     let pinned = scan.pin(number).await?;
     let with_trace_ids = true;
     pinned.prefetch(&[&projection], with_trace_ids, None).await?;
-    let (runs, batch) = try_join(scan.runs(number), scan.columns(number, &projection, None)).await?;
+    let runs = scan.runs(number).await?;
 
     let mut value_rows = scan.large_value_bytes(number).await?;
     for bytes in value_rows.iter_mut().flatten() {
         *bytes /= row_bytes.max(VALUE_BYTES_PER_ROW_MIN) as f64;
     }
 
-    vivace_compute::run(move || {
-        let mut roster = classes::roster(&batch, &runs, value_rows.as_deref()).map_err(DigestError::build)?;
-        // This bounds the memory. It leaves more than a tier takes, so that the choice is made among all row groups.
-        roster.thin(RARE_ROWS_MIN);
+    let mut roster = Roster::default();
+    for rows in scan.bounded_reads(number, &projection).await? {
+        let batch = scan.columns(number, &projection, Some(std::slice::from_ref(&rows))).await?;
+        let runs = runs_within(&runs, &rows);
+        let value_rows = value_rows.as_ref().map(|by_row| by_row[rows].to_vec());
 
-        // Large traces are few, and only the budget of a tier shows whether they fit.
-        roster.rare.extend(&roster.large);
-        Ok((runs, roster))
-    })
-    .await
+        let draw = move || -> Result<Roster, DigestError> {
+            let mut roster =
+                classes::roster(&batch, &runs, value_rows.as_deref()).map_err(DigestError::build)?;
+            // This bounds the memory. It leaves more than a tier takes, so that all row groups have a chance.
+            roster.thin(RARE_ROWS_MIN);
+
+            // Large traces are few, and only the budget of a tier shows whether they fit.
+            roster.rare.extend(&roster.large);
+            Ok(roster)
+        };
+        roster.append(vivace_compute::run(draw).await?);
+    }
+    Ok((runs, roster))
 }
 
 /// The budget of the small rare traces in a tier of a digest with so many spans.

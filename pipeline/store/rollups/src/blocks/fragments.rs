@@ -11,6 +11,7 @@ use hashbrown::HashMap;
 use object_store::path::Path;
 use vivace_block::{BlockReader, BlockScan, ReadStats};
 use vivace_digest::DigestError;
+use vivace_model::scan::Projection;
 use vivace_model::scan::{TimeRange, TraceRuns};
 
 use super::distant::{Candidates, Distant, FoundTraces, SortedIds};
@@ -260,6 +261,23 @@ impl Fragments {
     pub(super) fn needed_traces(&self) -> Vec<[u8; 16]> {
         let needed = self.traces.iter().filter(|trace| trace.is_needed || trace.fragments > 1);
         needed.map(|trace| trace.id).collect()
+    }
+
+    /// Decoded bytes of an average row of the traces that have several fragments.
+    pub(super) async fn split_row_bytes(&self, projection: &Projection) -> Result<usize, DigestError> {
+        let mut all_rows = 0;
+        let mut all_bytes = 0_usize;
+
+        for group in &self.groups {
+            let split = group.fragments.iter().filter(|(number, _)| self.traces[*number].fragments > 1);
+            let rows: usize = split.map(|(_, rows)| rows.len()).sum();
+            if rows > 0 {
+                all_rows += rows;
+                all_bytes =
+                    all_bytes.saturating_add(rows.saturating_mul(group.rows.row_bytes(projection).await?));
+            }
+        }
+        Ok(all_bytes / all_rows.max(1))
     }
 
     /// Divides traces into passes that assemble at most `rows_max`. Each fragment of a larger trace stays by itself.

@@ -154,6 +154,25 @@ impl RowGroup {
         }
     }
 
+    /// Ranges of its rows whose projected columns take little memory.
+    pub(super) async fn bounded_reads(
+        &self,
+        projection: &Projection,
+    ) -> Result<Vec<Range<usize>>, DigestError> {
+        match self {
+            Self::Stored { scan, number, .. } => Ok(scan.bounded_reads(*number, projection).await?),
+            Self::InMemory { batch, .. } => Ok(std::iter::once(0..batch.num_rows()).collect()),
+        }
+    }
+
+    /// Decoded bytes of an average row that a read adds to the memory.
+    pub(super) async fn row_bytes(&self, projection: &Projection) -> Result<usize, DigestError> {
+        match self {
+            Self::Stored { scan, number, .. } => Ok(scan.projected_row_bytes(*number, projection).await?),
+            Self::InMemory { .. } => Ok(0),
+        }
+    }
+
     /// Reads the rows of some of its traces.
     pub(super) async fn read(
         &self,

@@ -30,7 +30,7 @@ pub(super) fn columns(
     let keys = if element_keys.is_some() { key_leaves(&group.block) } else { Vec::new() };
     let is_needed = |key: &str| element_keys.is_none_or(|needed| is_among(key, needed));
     let columns_decoder =
-        ColumnDecoder::new(&group.index, fetched, rows, None).without(left_out).keeping(&keys, &is_needed);
+        ColumnDecoder::new(&group.index, fetched, rows, &[]).without(left_out).keeping(&keys, &is_needed);
     let mut decoder = Decoder { block: &group.block, columns: columns_decoder, left_out };
     let (mut fields, mut arrays) = (Vec::with_capacity(columns.len()), Vec::with_capacity(columns.len()));
     for &column in columns {
@@ -66,7 +66,7 @@ fn promoted(own: &FieldRef, found: Column) -> Decoded<(FieldRef, Column)> {
 
 /// The traces of a row group and their rows.
 pub(super) fn runs(group: &Group, fetched: &Arc<Fetched>) -> Decoded<TraceRuns> {
-    let mut decoder = Decoder::new(group, group.all_rows(), fetched, None);
+    let mut decoder = Decoder::new(group, group.all_rows(), fetched, &[]);
     let column = group.index.file().schema().get_column_root_idx(group.block.file.index.trace_id_leaf);
     decoder.stored(column)?.map_or_else(|| Ok(TraceRuns::new([])), |ids| trace_runs(&ids))
 }
@@ -84,7 +84,7 @@ impl<'a> Decoder<'a> {
         group: &'a Group,
         rows: Vec<Range<usize>>,
         fetched: &'a Arc<Fetched>,
-        kept: Option<&'a [LeafCache]>,
+        kept: &'a [Option<LeafCache>],
     ) -> Self {
         Self {
             block: &group.block,

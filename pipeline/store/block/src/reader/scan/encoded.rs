@@ -1,5 +1,6 @@
 //! Reads attribute columns as dictionaries and numbers. Most are sparse, and an array takes time for every row.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
@@ -17,7 +18,7 @@ use crate::BlockError;
 use crate::reader::file_source::blocking;
 
 impl BlockScan {
-    /// As [`Self::columns`] for all rows. But attribute columns that are stored with a dictionary, and that the
+    /// As [`Self::columns`] for a range of rows. But attribute columns that are stored with a dictionary, and that the
     /// projection includes only by their scope, are returned beside the batch.
     ///
     /// # Errors
@@ -26,9 +27,10 @@ impl BlockScan {
         &self,
         group: usize,
         projection: &Projection,
+        rows: Range<usize>,
     ) -> Result<(RecordBatch, Vec<(FieldRef, EncodedColumn)>), BlockError> {
         let group = Group::load(&self.block, group).await?;
-        let rows = group.all_rows();
+        let rows = vec![rows];
         let is_unnamed = |column: &usize| {
             AttributeScope::parse_column(self.block.fields()[*column].name())
                 .is_some_and(|(scope, key)| !projection.names(scope, key))
@@ -39,7 +41,7 @@ impl BlockScan {
         let leaves: Vec<_> = unnamed.iter().flat_map(|column| self.block.leaves(*column)).collect();
         let fetched = group.fetch(leaves, &rows).await?;
         let decode = move || {
-            let mut decoder = Decoder::new(&group, rows, &fetched, None);
+            let mut decoder = Decoder::new(&group, rows, &fetched, &[]);
             let (mut fields, mut encoded) = (schema.fields().to_vec(), Vec::new());
             for column in unnamed {
                 match decoder.column(column)? {

@@ -12,9 +12,6 @@ use super::Block;
 use crate::BlockError;
 use crate::reader::index::Neighbours;
 
-/// A decoded value of a list, with its offset and levels, and its copy in the row group that a compaction writes.
-const LIST_ITEM_BYTES: u64 = 32;
-
 /// Row groups of an open block whose decoded metadata are kept. A search takes several steps with each.
 const DECODED_MAX: usize = 4;
 
@@ -102,21 +99,6 @@ impl Group {
             }
         }
         Ok(false)
-    }
-
-    /// Average bytes of a row's decoded lists, by the size of their pages and the number of their items.
-    pub(super) fn list_bytes(&self) -> Result<usize, BlockError> {
-        let leaves = self.index.file().schema().columns();
-        let rows = self.index.rows().max(1) as u64;
-
-        let mut bytes = 0_u64;
-        for leaf in self.block.all_leaves().filter(|leaf| leaves[*leaf].max_rep_level() > 0) {
-            let chunk = self.checked(|| Ok(self.index.chunk(leaf)?))?;
-            // Pages do not grow with equal items.
-            let items = chunk.values.saturating_sub(chunk.nulls.unwrap_or(0)).saturating_sub(rows);
-            bytes = bytes.saturating_add(chunk.uncompressed_bytes.max(items.saturating_mul(LIST_ITEM_BYTES)));
-        }
-        Ok(usize::try_from(bytes / rows).unwrap_or(usize::MAX))
     }
 
     /// Reads the pages of leaves for these rows.

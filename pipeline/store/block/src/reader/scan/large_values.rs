@@ -5,6 +5,7 @@ use vivace_parquet::Decoded;
 use vivace_spans::decoded_bytes;
 
 use super::BlockScan;
+use super::decoded_size::{DecodedSize, bounded_reads};
 use super::group::Group;
 use crate::BlockError;
 use crate::reader::file_source::blocking;
@@ -34,16 +35,17 @@ impl BlockScan {
             return Ok(None);
         }
 
-        let batch = self.read(&group, &columns, &group.all_rows(), Vec::new(), None).await?;
-        let measure = move || {
-            let sizes = decoded_bytes(&batch)?;
-            let least = sizes.iter().copied().min().unwrap_or_default();
-            let total: usize = sizes.iter().map(|size| size - least).sum();
+        let row_bytes = DecodedSize::of(&group, columns.iter().copied())?.row_bytes(|_| false);
+        let mut sizes = Vec::new();
+        for rows in bounded_reads(group.index.rows(), row_bytes) {
+            let batch = self.read(&group, &columns, &[rows], Vec::new(), None).await?;
+            sizes.extend(blocking(&self.block.source(), ANY_SIZE, move || Ok(decoded_bytes(&batch)?)).await?);
+        }
 
-            let bytes_of = |size: &usize| bytes as f64 * (size - least) as f64 / total.max(1) as f64;
-            Ok(Some(sizes.iter().map(bytes_of).collect()))
-        };
-        blocking(&self.block.source(), ANY_SIZE, measure).await
+        let least = sizes.iter().copied().min().unwrap_or_default();
+        let total: usize = sizes.iter().map(|size| size - least).sum();
+        let bytes_of = |size: &usize| bytes as f64 * (size - least) as f64 / total.max(1) as f64;
+        Ok(Some(sizes.iter().map(bytes_of).collect()))
     }
 }
 

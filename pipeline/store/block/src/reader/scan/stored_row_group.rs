@@ -13,11 +13,6 @@ use crate::reader::file_source::blocking;
 use crate::reader::filter::BlockFilter;
 
 impl BlockScan {
-    /// Average bytes of a row's decoded lists. Reads no rows.
-    pub async fn list_bytes(&self, group: usize) -> Result<usize, BlockError> {
-        Group::load(&self.block, group).await?.list_bytes()
-    }
-
     /// Whether the page indexes of a row group and its filter of trace ids are sound. A copy cannot mend them.
     pub async fn has_sound_indexes(&self, group: usize, runs: &Arc<TraceRuns>) -> Result<bool, BlockError> {
         if Group::load(&self.block, group).await?.index.damage().any() {

@@ -116,8 +116,12 @@ impl Blocks {
     }
 }
 
-pub(crate) const LARGE: CompactionLimits =
-    CompactionLimits { input_rows_max: 1 << 20, trace_rows_max: 1 << 20, file_bytes_max: 1 << 30 };
+pub(crate) const LARGE: CompactionLimits = CompactionLimits {
+    input_rows_max: 1 << 20,
+    trace_rows_max: 1 << 20,
+    group_bytes_max: usize::MAX,
+    file_bytes_max: 1 << 30,
+};
 
 pub(crate) fn span(trace: u16, number: u16, attributes: Vec<(&str, Value)>) -> Span {
     let attributes = attributes.into_iter().map(|(key, value)| attribute(key, value));

@@ -144,6 +144,7 @@ impl Shop {
             limits: CompactionLimits {
                 input_rows_max: 1 << 20,
                 trace_rows_max: 1 << 20,
+                group_bytes_max: usize::MAX,
                 file_bytes_max: u64::MAX,
             },
             keep: None,
