@@ -10,7 +10,7 @@ use std::time::UNIX_EPOCH;
 use reqwest::Url;
 use serde_json::{Value, json};
 
-use crate::running::{Running, http, vivace};
+use crate::running::{Running, http, idle_vivace, limited_vivace, vivace};
 
 const TRACE: &str = "5b8efff798038103d269b633813fc60c";
 const OTHER_TRACE: &str = "6b8efff798038103d269b633813fc60c";
@@ -52,9 +52,9 @@ async fn diff(process: &Running, [base, compare]: [&str; 2]) -> (u16, String) {
     post(process, "http", "/api/v2/traces/diff", request.to_string()).await
 }
 
-/// A server with 512 MiB that has stored the spans of these requests.
+/// An idle server with 512 MiB that has stored the spans of these requests.
 async fn with_spans(data: &tempfile::TempDir, requests: impl Iterator<Item = String>) -> Running {
-    let mut process = Running::start(vivace(data.path()).env("VIVACE_MEMORY_LIMIT", "512MiB")).await;
+    let mut process = Running::start(&mut idle_vivace(data.path(), 512)).await;
     for request in requests {
         while post(&process, "otlp_http", "/v1/traces", request.clone()).await.0 != 200 {
             process.wait_a_moment().await;
@@ -63,7 +63,7 @@ async fn with_spans(data: &tempfile::TempDir, requests: impl Iterator<Item = Str
 
     // After a restart, all spans are queryable.
     process.stop().await;
-    Running::start(vivace(data.path()).env("VIVACE_MEMORY_LIMIT", "512MiB")).await
+    Running::start(&mut idle_vivace(data.path(), 512)).await
 }
 
 /// Runs a command that aborts if it allocates more than `limit_mib`.
@@ -79,7 +79,7 @@ fn printed_spans(output: &Output) -> usize {
 }
 
 async fn limited(data: &tempfile::TempDir) -> Running {
-    Running::start(vivace(data.path()).env("VIVACE_MEMORY_LIMIT", format!("{LIMIT_MIB}MiB"))).await
+    Running::start(&mut limited_vivace(data.path(), LIMIT_MIB)).await
 }
 
 async fn post(process: &Running, port: &str, path: &str, body: String) -> (u16, String) {

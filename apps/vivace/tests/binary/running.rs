@@ -48,6 +48,25 @@ pub(crate) fn vivace(data: &Path) -> Command {
     command
 }
 
+/// The binary with this memory limit. Its queries have all the time that a slow machine needs.
+pub(crate) fn limited_vivace(data: &Path, limit_mib: u64) -> Command {
+    let mut command = vivace(data);
+    command.env("VIVACE_MEMORY_LIMIT", format!("{limit_mib}MiB"));
+    command.envs([("VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT", "1h"), ("VIVACE_QUERIER_JOB_CPU_MAX", "1h")]);
+    command
+}
+
+/// The same without merges, digests and the watcher. When these take memory depends on the speed of the machine.
+pub(crate) fn idle_vivace(data: &Path, limit_mib: u64) -> Command {
+    let mut command = limited_vivace(data, limit_mib);
+    command.envs([
+        ("VIVACE_COMPACTOR_INPUTS_MIN", "32"),
+        ("VIVACE_COMPACTOR_DIGESTS_ENABLED", "false"),
+        ("VIVACE_INCIDENTS_WATCH", "false"),
+    ]);
+    command
+}
+
 impl Running {
     /// Starts it, and waits until it is ready.
     pub(crate) async fn start(command: &mut Command) -> Self {
