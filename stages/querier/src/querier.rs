@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use tracing::{Instrument, debug, error, info_span};
 use vivace_block::BlockReader;
 use vivace_block_builder::{FollowedTopic, Follower};
-use vivace_compute::{FairPermit, FairSemaphore, TenantContext};
+use vivace_compute::{FairPermit, FairSemaphore};
 use vivace_job::Job;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
@@ -24,7 +24,7 @@ use vivace_proto::internal::trace_job::Source as JobSource;
 use vivace_proto::internal::{
     JobCosts, MESSAGE_BYTES_MAX, PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
 };
-use vivace_runtime::ReadinessCheck;
+use vivace_runtime::{ReadinessCheck, context_of_request};
 
 use crate::jobs::{SearchAnswer, SearchJobRunner, TraceAnswer, TraceJobRunner};
 use crate::metrics::JobKind;
@@ -251,10 +251,10 @@ impl querier_server::Querier for Querier {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        let job = Job::of_message(request.into_inner())
-            .map_err(|error| self.refuse(JobKind::Search, error.into()))?;
+        let (metadata, _, message) = request.into_parts();
+        let job = Job::of_message(message).map_err(|error| self.refuse(JobKind::Search, error.into()))?;
 
-        let tenant = TenantContext::of(&job.search.tenant);
+        let tenant = context_of_request(&metadata, &job.search.tenant);
         let span = info_span!(
             "search",
             blocks = job.task.blocks().len() as i64,
@@ -266,14 +266,14 @@ impl querier_server::Querier for Querier {
     }
 
     async fn trace(&self, request: Request<TraceJob>) -> Result<Response<Self::TraceStream>, Status> {
-        let mut job = request.into_inner();
+        let (metadata, _, mut job) = request.into_parts();
         let source = job.source.take().ok_or(JobError::UnknownKind)?;
         let label = match source {
             JobSource::Blocks(_) => JobKind::Blocks,
             JobSource::Recent(_) => JobKind::Recent,
         };
 
-        let tenant = TenantContext::of(&job.tenant);
+        let tenant = context_of_request(&metadata, &job.tenant);
         let span = info_span!("find trace", source = ?label);
         let run = Box::pin(self.run_trace_job(job, source).instrument(span));
         let (answer, slot) = tenant.run(self.observed(label, run)).await?;

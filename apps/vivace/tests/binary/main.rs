@@ -36,4 +36,5 @@ mod status;
 mod terminal;
 mod trace_files;
 mod unread_log;
+mod wide_spans;
 mod words;

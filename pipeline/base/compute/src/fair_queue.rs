@@ -6,12 +6,14 @@
 //! - Before the first work of a tenant, each other tenant begins one at most, however many it has queued.
 //! - If all slots are taken, a tenant below its share of them begins nevertheless, and so does a short query. Together
 //!   they take as many slots again at most.
+//! - Work with priority begins at once while it has fewer than half of the slots, however many others have. Beyond
+//!   that it shares as one more tenant does. A full queue sheds it last.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::TenantContext;
-use crate::tenant_context::WeakContext;
+use crate::tenant_context::{WeakContext, is_priority};
 
 /// The queued and the running work of all tenants.
 #[derive(Debug)]
@@ -79,7 +81,7 @@ impl<T> FairQueue<T> {
         self.pushed += 1;
         let number = self.pushed;
         let tenant = self.enter(&context);
-        tenant.running_max = running_max;
+        tenant.running_max = if context.has_priority() { usize::MAX } else { running_max };
         let query = tenant.queries.entry(context.number()).or_insert_with(|| Query::new(&context));
         query.waiting.push_back(Waiting { number, context, work });
         number
@@ -111,10 +113,11 @@ impl<T> FairQueue<T> {
                 || (running < slots.saturating_add(slots.div_ceil(2)) && query.cost < short)
                 || (running < slots.saturating_mul(2) && tenant.running < share)
         };
-        let tenants = self.tenants.values().filter(|tenant| tenant.running < tenant.running_max);
-        let first = tenants.filter_map(|tenant| {
-            let first = tenant.first(|query| may_begin(tenant, query))?;
-            Some((tenant.used, first.number, &first.context))
+        let tenants = self.tenants.iter().filter(|(_, tenant)| tenant.running < tenant.running_max);
+        let first = tenants.filter_map(|(name, tenant)| {
+            let has_own_slot = is_priority(name) && tenant.running < slots.div_ceil(2);
+            let first = tenant.first(|query| has_own_slot || may_begin(tenant, query))?;
+            Some((if has_own_slot { 0 } else { tenant.used }, first.number, &first.context))
         });
         // Among tenants with equal usage the oldest waiter goes first, or new ones could starve it.
         let (.., context) = first.min_by_key(|(used, number, _)| (*used, *number))?;
@@ -194,7 +197,8 @@ impl<T> FairQueue<T> {
 
     /// Removes the newest work of the tenant that has most waiting.
     pub(crate) fn shed(&mut self) -> Option<T> {
-        let tenant = self.tenants.values_mut().max_by_key(|tenant| tenant.waiting())?;
+        let waiting = self.tenants.iter_mut().filter(|(_, tenant)| tenant.waiting() > 0);
+        let (_, tenant) = waiting.max_by_key(|(name, tenant)| (!is_priority(name), tenant.waiting()))?;
         let newest = |query: &&mut Query<T>| query.waiting.back().map(|waiting| waiting.number);
         let shed = tenant.queries.values_mut().max_by_key(newest)?.waiting.pop_back()?;
         Some(shed.work)

@@ -204,6 +204,26 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn work_with_priority_has_its_own_permits_and_is_refused_last() {
+        let semaphore = FairSemaphore::new(2, 1);
+        let mut running = Vec::new();
+        for tenant in ["a", "b", "c", "d"] {
+            running.push(acquire(&semaphore, tenant).await.unwrap());
+        }
+        let mut waiting = pin!(acquire(&semaphore, "e"));
+        assert!(poll!(&mut waiting).is_pending());
+
+        let with_priority = || TenantContext::with_priority().run(semaphore.acquire_within(0, 1));
+        let first = with_priority().now_or_never().unwrap().unwrap();
+        let mut second = pin!(with_priority());
+        assert!(poll!(&mut second).is_pending(), "its permits are limited, too");
+        assert_eq!(waiting.now_or_never().unwrap().unwrap_err(), QueueFull);
+
+        drop(first);
+        second.now_or_never().unwrap().unwrap();
+    }
+
+    #[tokio::test]
     async fn a_tenant_has_no_more_turns_than_its_limit() {
         let semaphore = FairSemaphore::new(10, 10);
         let context = TenantContext::new("a");

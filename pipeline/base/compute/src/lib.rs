@@ -56,7 +56,7 @@ async fn run_untyped(bytes: usize, work: AnyWork) -> AnyOutput {
     if is_single_threaded() {
         return work();
     }
-    if TenantContext::is_entered() {
+    if TenantContext::entered().is_some() {
         return match run_untyped_for_query(bytes, work).await {
             Ok(result) => result,
             // The runtime shuts down.

@@ -201,7 +201,7 @@ impl Worker {
         let _entered = runtime.enter();
         while let Some(Next { context, work, is_short }) = self.next.take() {
             let begun = thread_nanos();
-            work();
+            context.enter(work);
             let cost = thread_nanos().saturating_sub(begun);
             // If there is no next work, the thread ends under the same lock, so that the next caller starts another
             // one.
@@ -287,7 +287,10 @@ pub async fn run_for_query<T: Send + 'static>(
 }
 
 pub(crate) async fn run_untyped_for_query(bytes: usize, work: AnyWork) -> Result<AnyOutput, ComputeStopped> {
-    debug_assert!(is_single_threaded() || TenantContext::is_entered(), "work for a query needs its context");
+    debug_assert!(
+        is_single_threaded() || TenantContext::entered().is_some(),
+        "work for a query needs its context"
+    );
     let threads = ComputeThreads::of_process();
     match threads.try_in_place(bytes, work) {
         Ok(result) => Ok(result),

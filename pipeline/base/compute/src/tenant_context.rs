@@ -12,9 +12,15 @@ tokio::task_local! {
 /// Numbers the contexts of the process.
 static CONTEXTS: AtomicU64 = AtomicU64::new(0);
 
+/// All work with priority queues under this name, which no tenant can have.
+const PRIORITY_TENANT: &str = "with priority";
+
 /// A query or job of a tenant. Cheap to clone; clones are the same context.
 #[derive(Clone, Debug)]
-pub struct TenantContext(Arc<Name>);
+pub struct TenantContext {
+    name: Arc<Name>,
+    is_retried: bool,
+}
 
 #[derive(Debug)]
 struct Name {
@@ -30,26 +36,55 @@ impl TenantContext {
     /// A new query or job of a tenant.
     #[must_use]
     pub fn new(tenant: &str) -> Self {
-        Self(Arc::new(Name { tenant: tenant.into(), number: CONTEXTS.fetch_add(1, Ordering::Relaxed) }))
+        let name = Name { tenant: tenant.into(), number: CONTEXTS.fetch_add(1, Ordering::Relaxed) };
+        Self { name: Arc::new(name), is_retried: false }
     }
 
-    /// The current context if it is one of this tenant, otherwise a new one: as far as the steps of a query run in one
-    /// process, they are one context.
+    /// New work that must go on however many queries people send, as the watcher's must. It has slots of its own in
+    /// each queue, and counts for no tenant.
+    #[must_use]
+    pub fn with_priority() -> Self {
+        Self::new(PRIORITY_TENANT)
+    }
+
+    /// Whether it was made by [`Self::with_priority`].
+    #[must_use]
+    pub fn has_priority(&self) -> bool {
+        is_priority(self.tenant())
+    }
+
+    /// The same context, for a job that is run again if it finds no memory. By then, the other jobs of its query may
+    /// have returned theirs.
+    #[must_use]
+    pub fn retried(self) -> Self {
+        Self { is_retried: true, ..self }
+    }
+
+    /// Whether it was marked by [`Self::retried`].
+    #[must_use]
+    pub const fn is_retried(&self) -> bool {
+        self.is_retried
+    }
+
+    /// The current context if it is one of this tenant or has priority, otherwise a new one: as far as the steps of a
+    /// query run in one process, they are one context.
     #[must_use]
     pub fn of(tenant: &str) -> Self {
-        let current = CURRENT.try_with(Self::clone).ok();
-        current.filter(|context| **context.tenant() == *tenant).unwrap_or_else(|| Self::new(tenant))
+        let current =
+            Self::entered().filter(|context| context.has_priority() || **context.tenant() == *tenant);
+        current.unwrap_or_else(|| Self::new(tenant))
     }
 
     /// The context whose future is being polled. Outside of any it is a new one, of a tenant without a name.
     #[must_use]
     pub fn current() -> Self {
-        CURRENT.try_with(Self::clone).unwrap_or_else(|_| Self::new(""))
+        Self::entered().unwrap_or_else(|| Self::new(""))
     }
 
-    /// Whether a context's future is being polled.
-    pub(crate) fn is_entered() -> bool {
-        CURRENT.try_with(|_| ()).is_ok()
+    /// The context whose future is being polled, if there is one.
+    #[must_use]
+    pub fn entered() -> Option<Self> {
+        CURRENT.try_with(Self::clone).ok()
     }
 
     /// Runs a future as part of this context: its CPU-heavy steps and permits count for the tenant.
@@ -63,16 +98,23 @@ impl TenantContext {
     }
 
     pub(crate) fn tenant(&self) -> &Arc<str> {
-        &self.0.tenant
+        &self.name.tenant
     }
 
-    pub(crate) fn number(&self) -> u64 {
-        self.0.number
+    /// No other context of the process has this number.
+    #[must_use]
+    pub fn number(&self) -> u64 {
+        self.name.number
     }
 
     pub(crate) fn downgrade(&self) -> WeakContext {
-        WeakContext(Arc::downgrade(&self.0))
+        WeakContext(Arc::downgrade(&self.name))
     }
+}
+
+/// Whether work with priority queues under this name.
+pub(crate) fn is_priority(tenant: &str) -> bool {
+    tenant == PRIORITY_TENANT
 }
 
 impl WeakContext {
@@ -87,7 +129,7 @@ mod tests {
 
     #[tokio::test]
     async fn steps_know_their_context() {
-        assert!(!TenantContext::is_entered());
+        assert!(TenantContext::entered().is_none());
         let (outer, inner) = (TenantContext::new("a"), TenantContext::new("b"));
         let number = inner.number();
         let seen = outer.clone().run(async {

@@ -16,7 +16,7 @@ pub struct MemoryExhausted {
     pub limit: usize,
     /// The setting that raises the limit.
     pub setting: &'static str,
-    /// Whether the request exceeds the part's limit, so that retrying cannot help.
+    /// Whether the request would not fit even if its query were alone, so that retrying cannot help.
     pub never: bool,
 }
 

@@ -1,6 +1,9 @@
 //! The memory governor: grants reservations, at once or after a wait.
 //! Owns: the lock around the accounting, waiting with a timeout, shrinking caches.
 //! Does not own: the rules (`state`), what a permit can do (`permit`).
+//!
+//! A reservation belongs to the query in whose [`TenantContext`] it is made. So a refusal knows whether other work has
+//! the memory, or the query itself needs more than there is.
 
 mod cache;
 mod idle;
@@ -15,13 +18,13 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
-use vivace_model::{NoScratch, ScratchMemory, WorkBudget, causes};
+use vivace_model::{NoScratch, ScratchMemory, TenantContext, WorkBudget, causes};
 
 use self::cache::Shrinkers;
 pub use self::cache::{CacheAccount, Registration};
 use self::idle::IdleConnections;
 pub use self::permit::Permit;
-use self::state::{Fit, Place, State, Waiter};
+use self::state::{Fit, Owner, Place, State, Waiter};
 use crate::shares::LIMIT_SETTING;
 use crate::{MemoryExhausted, Part, Share, Shares};
 
@@ -67,7 +70,7 @@ impl Governor {
     /// An empty permit, which can grow.
     #[must_use]
     pub fn empty(self: &Arc<Self>, part: Part) -> Permit {
-        Permit::new(Arc::clone(self), part, 0)
+        Permit::new(Arc::clone(self), part, 0, current_owner())
     }
 
     /// Reserves memory without waiting. Caches shrink before a reservation is refused. Waiting reservations go first.
@@ -75,8 +78,10 @@ impl Governor {
     /// # Errors
     /// [`MemoryExhausted`] says what to do.
     pub fn reserve(self: &Arc<Self>, part: Part, bytes: usize) -> Result<Permit, MemoryExhausted> {
-        self.take_or_shrink(part, bytes, Some(Place::Urgent)).map_err(|fit| self.refuse(part, bytes, fit))?;
-        Ok(Permit::new(Arc::clone(self), part, bytes))
+        let owner = current_owner();
+        let taken = self.take_or_shrink(part, bytes, Some(Place::Urgent), owner);
+        taken.map_err(|fit| self.refuse(part, bytes, fit, owner))?;
+        Ok(Permit::new(Arc::clone(self), part, bytes, owner))
     }
 
     /// Reserves memory, and waits for it up to `wait_max`. Reserve everything that a step needs at once: permits that
@@ -90,7 +95,8 @@ impl Governor {
         bytes: usize,
         wait_max: Duration,
     ) -> Result<Permit, MemoryExhausted> {
-        self.wait(part, bytes, wait_max, Place::Urgent).await
+        let place = if has_priority() { Place::First } else { Place::Urgent };
+        self.wait(part, bytes, wait_max, place).await
     }
 
     async fn wait(
@@ -100,15 +106,16 @@ impl Governor {
         wait_max: Duration,
         place: Place,
     ) -> Result<Permit, MemoryExhausted> {
-        let Err(fit) = self.take_or_shrink(part, bytes, Some(place)) else {
-            return Ok(Permit::new(Arc::clone(self), part, bytes));
+        let owner = current_owner();
+        let Err(fit) = self.take_or_shrink(part, bytes, Some(place), owner) else {
+            return Ok(Permit::new(Arc::clone(self), part, bytes, owner));
         };
         if self.is_never(part, bytes) {
-            return Err(self.refuse(part, bytes, fit));
+            return Err(self.refuse(part, bytes, fit, owner));
         }
         let id = self.waiters.fetch_add(1, Ordering::Relaxed);
         let (granted, mut receiver) = oneshot::channel();
-        self.state.lock().wait(Waiter { id, part, bytes, place, granted });
+        self.state.lock().wait(Waiter { id, part, bytes, place, owner, granted });
         let entry = QueueEntry { governor: self, id };
         // Memory may have been returned in the meantime.
         self.serve();
@@ -133,7 +140,7 @@ impl Governor {
         drop(entry);
         match received {
             Ok(Ok(permit)) => Ok(permit),
-            Ok(Err(_)) | Err(_) => Err(self.refuse(part, bytes, fit)),
+            Ok(Err(_)) | Err(_) => Err(self.refuse(part, bytes, fit, owner)),
         }
     }
 
@@ -181,24 +188,45 @@ impl Governor {
 
     /// Takes the bytes. If necessary, it shrinks caches, and then closes idle connections. Without a place, it overtakes
     /// waiting reservations.
-    fn take_or_shrink(&self, part: Part, bytes: usize, place: Option<Place>) -> Result<(), Fit> {
-        let mut fit = self.try_take(part, bytes, place);
+    fn take_or_shrink(
+        &self,
+        part: Part,
+        bytes: usize,
+        place: Option<Place>,
+        owner: Owner,
+    ) -> Result<(), Fit> {
+        let mut fit = self.try_take(part, bytes, place, owner);
         if let Err(Fit::Budget(lacking)) = fit
             && part != Part::Caches
             && self.shrink_caches(lacking)
         {
-            fit = self.try_take(part, bytes, place);
+            fit = self.try_take(part, bytes, place, owner);
         }
         if self.close_connections_for(part, fit) {
             fit = match fit {
-                Ok(()) => self.undo_if_lent(part, bytes),
-                Err(_) => self.try_take(part, bytes, place),
+                Ok(()) => self.undo_if_lent(part, bytes, owner),
+                Err(_) => self.try_take(part, bytes, place, owner),
             };
+        }
+        if fit.is_err() && part != Part::Caches && has_priority() {
+            fit = self.take_with_priority(part, bytes, owner);
         }
         fit
     }
 
-    fn try_take(&self, part: Part, bytes: usize, place: Option<Place>) -> Result<(), Fit> {
+    /// Overtakes waiting reservations, and uses the allowance.
+    fn take_with_priority(&self, part: Part, bytes: usize, owner: Owner) -> Result<(), Fit> {
+        let mut state = self.state.lock();
+        match state.fit_with_priority(&self.shares, part, bytes, owner) {
+            Fit::Fits => {
+                state.take(part, bytes, owner);
+                Ok(())
+            }
+            fit => Err(fit),
+        }
+    }
+
+    fn try_take(&self, part: Part, bytes: usize, place: Option<Place>, owner: Owner) -> Result<(), Fit> {
         let mut state = self.state.lock();
         // Caches never overtake waiting reservations.
         let place = if part == Part::Caches { Some(Place::Patient) } else { place };
@@ -207,7 +235,7 @@ impl Governor {
         match state.fit(&self.shares, part, bytes) {
             Fit::Fits if must_queue => Err(Fit::Part),
             Fit::Fits => {
-                state.take(part, bytes);
+                state.take(part, bytes, owner);
                 Ok(())
             }
             fit => Err(fit),
@@ -215,13 +243,22 @@ impl Governor {
     }
 
     /// Counts bytes that are already in use.
-    fn take_measured(&self, part: Part, bytes: usize) {
-        self.state.lock().take(part, bytes);
+    fn take_measured(&self, part: Part, bytes: usize, owner: Owner) {
+        self.state.lock().take(part, bytes, owner);
     }
 
-    fn release(self: &Arc<Self>, part: Part, bytes: usize) {
+    /// Counts reserved bytes for another query.
+    fn transfer(&self, part: Part, bytes: usize, from: Owner, to: Owner) {
+        if from != to && bytes > 0 {
+            let mut state = self.state.lock();
+            state.release(part, bytes, from);
+            state.take(part, bytes, to);
+        }
+    }
+
+    fn release(self: &Arc<Self>, part: Part, bytes: usize, owner: Owner) {
         if bytes > 0 {
-            self.state.lock().release(part, bytes);
+            self.state.lock().release(part, bytes, owner);
             self.serve();
         }
     }
@@ -231,7 +268,7 @@ impl Governor {
         let granted = self.state.lock().grant(&self.shares);
         // Outside the lock: if a waiter is gone, its permit is dropped and the memory goes to the next one.
         for waiter in granted {
-            drop(waiter.granted.send(Permit::new(Arc::clone(self), waiter.part, waiter.bytes)));
+            drop(waiter.granted.send(Permit::new(Arc::clone(self), waiter.part, waiter.bytes, waiter.owner)));
         }
     }
 
@@ -260,11 +297,22 @@ impl Governor {
         if self.shares.has_headroom(part) { self.most(part) / Shares::HEADROOM_ONE_IN } else { 0 }
     }
 
-    fn refuse(&self, part: Part, bytes: usize, fit: Fit) -> MemoryExhausted {
+    fn refuse(&self, part: Part, bytes: usize, fit: Fit, owner: Owner) -> MemoryExhausted {
         self.refused[part.index()].fetch_add(1, Ordering::Relaxed);
         let Share { ceiling, setting, .. } = self.shares.of(part);
         let setting = if matches!(fit, Fit::Budget(_)) { LIMIT_SETTING } else { setting };
-        MemoryExhausted { part, bytes, limit: ceiling, setting, never: self.is_never(part, bytes) }
+
+        // A job that is run again may then find the memory that other jobs of its query have now.
+        let is_final =
+            owner.is_some() && !TenantContext::entered().is_some_and(|context| context.is_retried());
+        let is_too_large = is_final && !self.state.lock().fits_alone(&self.shares, part, bytes, owner);
+        MemoryExhausted {
+            part,
+            bytes,
+            limit: ceiling,
+            setting,
+            never: is_too_large || self.is_never(part, bytes),
+        }
     }
 
     /// The shares of all parts.
@@ -305,6 +353,14 @@ impl Governor {
     pub fn refused(&self, part: Part) -> u64 {
         self.refused[part.index()].load(Ordering::Relaxed)
     }
+}
+
+fn current_owner() -> Owner {
+    TenantContext::entered().map(|context| context.number())
+}
+
+fn has_priority() -> bool {
+    TenantContext::entered().is_some_and(|context| context.has_priority())
 }
 
 /// A position in the queue, left when dropped.

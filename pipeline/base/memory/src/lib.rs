@@ -25,4 +25,4 @@ pub use governor::{CacheAccount, Governor, Permit, Registration};
 pub use limit::{Limit, LimitSource};
 pub use metrics::{AllocatorProbe, AllocatorStats, MemoryCollector};
 pub use part::Part;
-pub use shares::{Claim, Demand, Share, Shares};
+pub use shares::{Claim, Demand, LIMIT_SETTING, Share, Shares};

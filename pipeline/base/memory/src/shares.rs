@@ -17,8 +17,11 @@ const ELASTIC_MAX_PERCENT: usize = 75;
 /// Percentage of its share that is guaranteed to an elastic part.
 const ELASTIC_GUARANTEED_PERCENT: usize = 25;
 
+/// Work with priority may exceed the budget by one N-th. That is less than half of what is left to the allocator.
+const PRIORITY_ALLOWANCE_ONE_IN: usize = 16;
+
 /// The setting to raise if the process as a whole needs more memory.
-pub(crate) const LIMIT_SETTING: &str = "VIVACE_MEMORY_LIMIT";
+pub const LIMIT_SETTING: &str = "VIVACE_MEMORY_LIMIT";
 
 /// How a part's share is granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -216,6 +219,13 @@ impl Shares {
     #[must_use]
     pub const fn budget(&self) -> usize {
         self.budget
+    }
+
+    /// The bytes by which work with priority may exceed the budget and each ceiling. So other work cannot take all
+    /// memory from it, and nothing lies unused while it is idle.
+    #[must_use]
+    pub const fn priority_allowance(&self) -> usize {
+        self.budget / PRIORITY_ALLOWANCE_ONE_IN
     }
 
     /// Whether settings had to be scaled down.

@@ -7,6 +7,8 @@ use futures::{FutureExt, poll};
 use parking_lot::Mutex;
 use proptest::prelude::*;
 
+use vivace_model::TenantContext;
+
 use crate::{AllocatorStats, CacheAccount, Governor, MemoryCollector, Part, Permit, Shares};
 
 const WAIT: Duration = Duration::from_secs(10);
@@ -197,6 +199,44 @@ async fn waiting_ends_after_the_timeout() {
     assert_eq!(governor.used(Part::Groups), 50, "granted, but not looked at yet");
     drop(unread);
     assert_eq!(governor.total(), 0, "what was granted to nobody comes back");
+}
+
+#[test]
+fn a_query_whose_permits_together_can_never_fit_is_refused_for_good() {
+    let governor = governor();
+    let query = TenantContext::new("a");
+    let reserve = |part, bytes| query.enter(|| governor.reserve(part, bytes));
+    let mut first = reserve(Part::Groups, 20).unwrap();
+    let _second = reserve(Part::Groups, 20).unwrap();
+    let _of_another_query = TenantContext::new("a").enter(|| governor.reserve(Part::Groups, 10)).unwrap();
+
+    assert!(!reserve(Part::Groups, 10).unwrap_err().never);
+    assert!(reserve(Part::Groups, 11).unwrap_err().never, "it exceeds the ceiling");
+    assert!(reserve(Part::Answers, 21).unwrap_err().never, "it exceeds the budget");
+    assert!(first.grow(11).unwrap_err().never, "a permit knows its query");
+
+    let of_retried_job = query.clone().retried().enter(|| governor.reserve(Part::Groups, 11));
+    assert!(!of_retried_job.unwrap_err().never);
+
+    drop(first);
+    assert!(!reserve(Part::Groups, 21).unwrap_err().never);
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_with_priority_gets_memory_although_others_have_all_and_wait_for_more() {
+    let governor = Governor::new(Shares::exact(160, &[(Part::Groups, 160, 0)]));
+    let mut all = governor.reserve(Part::Groups, 160).unwrap();
+    let mut waiting = Box::pin(governor.reserve_waiting(Part::Groups, 20, WAIT));
+    assert!(poll!(&mut waiting).is_pending());
+
+    let watcher = TenantContext::with_priority();
+    let _allowance = watcher.enter(|| governor.reserve(Part::Groups, 10)).unwrap();
+    let mut more = Box::pin(watcher.run(governor.reserve_waiting(Part::Groups, 20, WAIT)));
+    assert!(poll!(&mut more).is_pending(), "the allowance is limited");
+
+    all.shrink_to(130);
+    assert!(poll!(&mut waiting).is_pending());
+    assert_eq!(more.await.unwrap().bytes(), 20);
 }
 
 /// A cache of entries of ten bytes.

@@ -66,8 +66,8 @@ pub use tenant_limits::{
 };
 pub use text::{counted, go_duration};
 pub use vivace_compute::{
-    CancelOnDrop, NoScratch, ScratchMemory, SettingError, WorkBudget, WorkEnd, WorkMeter, causes,
-    reserve_scratch,
+    CancelOnDrop, NoScratch, ScratchMemory, SettingError, TenantContext, WorkBudget, WorkEnd, WorkMeter,
+    causes, reserve_scratch,
 };
 pub use weight::Weight;
 

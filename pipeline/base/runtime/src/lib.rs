@@ -5,6 +5,7 @@
 
 mod admin;
 mod build_info;
+mod call_context;
 mod config;
 mod dependency;
 mod fail_point;
@@ -29,6 +30,7 @@ pub use admin::{
     AdminState, SharedRegistry, admin_router, health_router, is_health_probe, metrics_page, new_registry,
 };
 pub use build_info::BuildInfo;
+pub use call_context::{context_of_request, request_in_context};
 pub use config::{ConfigError, Environment, Setting, nearest, render};
 pub use dependency::{Dependency, is_disk_full};
 pub use fail_point::{FailPoint, FailPointError, FailPointHook, Injected, arm_fail_points, hook_fail_points};

@@ -47,7 +47,7 @@ pub enum QueryError {
     /// The query needs more processor time than allowed.
     #[error("{0}")]
     OutOfTime(String),
-    /// Too many queries run at the same time, or they hold too many bytes.
+    /// Too many queries run at the same time.
     #[error("{0}")]
     Busy(&'static str),
     /// The tenant runs as many queries as it may.

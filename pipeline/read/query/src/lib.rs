@@ -60,7 +60,7 @@ pub use compute::{compute, compute_over};
 pub use config::{Config, DamagedBlocks};
 pub use engine::{Dependencies, Engine};
 pub use error::{InvalidQuery, QueryError};
-pub use memory_budget::{MemoryPermit, refusal_beside};
+pub use memory_budget::MemoryPermit;
 pub use metrics::{GapLabels, Metrics, PathLabels, RemoteLabels, TenantLabels};
 pub use parsed_query::ParsedQuery;
 pub use query_result::{

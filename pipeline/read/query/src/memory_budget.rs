@@ -1,39 +1,37 @@
 //! Limits the memory of all queries together: the encoded answers of jobs, and what is decoded from them.
-//! Owns: the limit of bytes in flight. Does not own: the memory of the process (vivace-memory).
+//! Owns: the limit of bytes in flight. Does not own: the accounting, and the memory of the process (vivace-memory).
 
 use std::sync::Arc;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
+use vivace_memory::{Governor, LIMIT_SETTING, Part, Permit, Shares};
 
 use crate::QueryError;
-
-/// Bytes are counted in units of this many, because a semaphore counts in 32 bits.
-const UNIT_BYTES: usize = 1024;
-
-const TOO_MANY_BYTES: &str = "too many bytes of traces are being put together (VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX), \
-    try again later";
 
 /// The limit of encoded bytes in flight. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryBudget {
-    /// It has a permit for each unit of encoded bytes.
-    units: Arc<Semaphore>,
+    /// It counts only encoded bytes.
+    in_flight: Arc<Governor>,
     memory: Arc<Governor>,
 }
 
 /// A reservation; it ends when it is dropped.
 #[derive(Debug, Default)]
 pub struct MemoryPermit {
-    units: Option<OwnedSemaphorePermit>,
+    in_flight: Option<Permit>,
     /// Permits of different parts of the memory cannot be merged into one.
     memory: Vec<Permit>,
 }
 
 impl MemoryBudget {
     pub(crate) fn new(bytes: usize, memory: Arc<Governor>) -> Self {
-        let units = (bytes / UNIT_BYTES).min(Semaphore::MAX_PERMITS);
-        Self { units: Arc::new(Semaphore::new(units)), memory }
+        let of_process = memory.shares();
+        let setting =
+            if of_process.is_scaled() { LIMIT_SETTING } else { "VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX" };
+
+        // With the budget of the process, the watcher has the same allowance here as there.
+        let shares = Shares::exact(of_process.budget().max(bytes), &[(Part::Answers, bytes, 0)]);
+        Self { in_flight: Governor::new(shares.with_setting(Part::Answers, setting)), memory }
     }
 
     /// Adds `bytes`, and `memory_factor` times as much memory, to a permit. Fails instead of waiting: queries that wait
@@ -44,13 +42,10 @@ impl MemoryBudget {
         bytes: usize,
         memory_factor: usize,
     ) -> Result<(), QueryError> {
-        let units =
-            u32::try_from(bytes.div_ceil(UNIT_BYTES)).map_err(|_| QueryError::Busy(TOO_MANY_BYTES))?;
-        let acquired = Arc::clone(&self.units).try_acquire_many_owned(units);
-        let acquired = acquired.map_err(|_| QueryError::Busy(TOO_MANY_BYTES))?;
+        let in_flight = self.in_flight.reserve(Part::Answers, bytes)?;
 
         self.reserve_memory(permit, bytes.saturating_mul(memory_factor))?;
-        permit.merge(MemoryPermit { units: Some(acquired), memory: Vec::new() });
+        permit.merge(MemoryPermit { in_flight: Some(in_flight), memory: Vec::new() });
         Ok(())
     }
 
@@ -58,26 +53,11 @@ impl MemoryBudget {
     pub(crate) fn reserve_memory(&self, permit: &mut MemoryPermit, bytes: usize) -> Result<(), QueryError> {
         permit.grow(&self.memory, bytes)
     }
-
-    /// The error for a request that also holds `permit`; see [`refusal_beside`].
-    pub(crate) fn error_beside(&self, error: QueryError, permit: &MemoryPermit) -> QueryError {
-        match error {
-            QueryError::Memory(exhausted) => refusal_beside(exhausted, permit.bytes(), &self.memory).into(),
-            other => other,
-        }
-    }
-}
-
-/// The refusal for a request that has `reserved` bytes in other permits. A retry would need these again, so it cannot
-/// help if both together exceed the limit.
-pub fn refusal_beside(exhausted: MemoryExhausted, reserved: usize, governor: &Governor) -> MemoryExhausted {
-    let never = exhausted.never || reserved.saturating_add(exhausted.bytes) > governor.most(exhausted.part);
-    MemoryExhausted { never, ..exhausted }
 }
 
 impl From<Permit> for MemoryPermit {
     fn from(memory: Permit) -> Self {
-        Self { units: None, memory: vec![memory] }
+        Self { in_flight: None, memory: vec![memory] }
     }
 }
 
@@ -90,13 +70,10 @@ impl MemoryPermit {
     /// Adds memory of answers.
     ///
     /// # Errors
-    /// [`QueryError::Memory`], which says whether the whole permit can ever fit.
+    /// [`QueryError::Memory`], which says whether the query can ever fit.
     pub fn grow(&mut self, governor: &Arc<Governor>, bytes: usize) -> Result<(), QueryError> {
-        let of_answers = self.memory.iter().filter(|permit| permit.part() == Part::Answers);
-        let reserved = of_answers.map(Permit::bytes).sum();
-
         let mut more = governor.empty(Part::Answers);
-        more.grow(bytes).map_err(|exhausted| refusal_beside(exhausted, reserved, governor))?;
+        more.grow(bytes)?;
 
         match self.memory.iter_mut().find(|permit| permit.part() == Part::Answers) {
             Some(permit) => permit.merge(more),
@@ -115,7 +92,7 @@ impl MemoryPermit {
 
     /// Takes over the reservations of another permit.
     pub fn merge(&mut self, other: Self) {
-        match (&mut self.units, other.units) {
+        match (&mut self.in_flight, other.in_flight) {
             (Some(permit), Some(more)) => permit.merge(more),
             (empty @ None, more) => *empty = more,
             (Some(_), None) => {}
@@ -126,49 +103,51 @@ impl MemoryPermit {
 
 #[cfg(test)]
 mod tests {
-    use vivace_memory::Shares;
-    use vivace_model::ErrorKind;
+    use vivace_model::{ErrorKind, TenantContext};
 
     use super::*;
 
     #[test]
     fn bytes_are_held_until_dropped() {
-        let budget = MemoryBudget::new(10 * UNIT_BYTES, Governor::unlimited());
+        let budget = MemoryBudget::new(10, Governor::unlimited());
         let mut first = MemoryPermit::default();
         let mut second = MemoryPermit::default();
 
         budget.reserve(&mut first, 1, 1).unwrap();
-        budget.reserve(&mut first, 5 * UNIT_BYTES, 1).unwrap();
-        assert!(budget.reserve(&mut second, 5 * UNIT_BYTES, 1).is_err());
-        budget.reserve(&mut second, 4 * UNIT_BYTES, 1).unwrap();
+        budget.reserve(&mut first, 5, 1).unwrap();
+        assert!(budget.reserve(&mut second, 5, 1).is_err());
+        budget.reserve(&mut second, 4, 1).unwrap();
 
         second.merge(first);
         assert!(budget.reserve(&mut MemoryPermit::default(), 1, 1).is_err());
 
         drop(second);
-        budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 1).unwrap();
+        budget.reserve(&mut MemoryPermit::default(), 10, 1).unwrap();
     }
 
     #[test]
-    fn a_permit_that_alone_exceeds_the_limit_is_refused_for_good() {
-        let memory = Governor::new(Shares::exact(100, &[(Part::Answers, 100, 0)]));
-        let reserve = |bytes| memory.reserve(Part::Answers, bytes).unwrap();
-        let mut permit = MemoryPermit::from(reserve(30));
-        permit.merge(reserve(30).into());
-        let _of_another_request = reserve(30);
+    fn a_query_that_alone_exceeds_the_bytes_in_flight_is_refused_for_good() {
+        let budget = MemoryBudget::new(100, Governor::unlimited());
+        let reserve = |bytes| {
+            let mut permit = MemoryPermit::default();
+            budget.reserve(&mut permit, bytes, 1).map(|()| permit)
+        };
+        let _of_another_query = reserve(30).unwrap();
 
-        assert_eq!(permit.grow(&memory, 40).unwrap_err().kind(), ErrorKind::Unavailable);
-        assert_eq!(permit.grow(&memory, 41).unwrap_err().kind(), ErrorKind::Invalid);
+        TenantContext::new("a").enter(|| {
+            let _of_its_jobs = [reserve(30).unwrap(), reserve(30).unwrap()];
+            assert_eq!(reserve(40).unwrap_err().kind(), ErrorKind::Unavailable);
 
-        permit.shrink_to(20);
-        assert_eq!(memory.used(Part::Answers), 50);
-        permit.grow(&memory, 41).unwrap();
+            let refusal = reserve(41).unwrap_err();
+            assert_eq!(refusal.kind(), ErrorKind::Invalid);
+            assert!(refusal.text().ends_with("raise VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX"), "{refusal}");
+        });
     }
 
     #[test]
     fn memory_of_the_process_is_reserved_with_them() {
         let memory = Governor::new(Shares::exact(100, &[(Part::Answers, 100, 0)]));
-        let budget = MemoryBudget::new(10 * UNIT_BYTES, Arc::clone(&memory));
+        let budget = MemoryBudget::new(1000, Arc::clone(&memory));
         let mut permit = MemoryPermit::default();
 
         budget.reserve(&mut permit, 30, 2).unwrap();
@@ -178,6 +157,6 @@ mod tests {
 
         drop(permit);
         assert_eq!(memory.used(Part::Answers), 0);
-        budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 0).unwrap();
+        budget.reserve(&mut MemoryPermit::default(), 1000, 0).unwrap();
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use tokio::sync::MutexGuard;
+use vivace_compute::TenantContext;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::view::snapshot::repairs;
@@ -22,9 +23,18 @@ impl Engine {
     }
 
     /// Waits until no other caller works on the memos of this name. Never take a second turn while holding one.
-    pub async fn memo_turn(&self, caller: &Caller, name: &str) -> Result<MutexGuard<'_, ()>, QueryError> {
+    /// Work with priority does not wait, and gets none.
+    pub async fn memo_turn(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<Option<MutexGuard<'_, ()>>, QueryError> {
+        if TenantContext::current().has_priority() {
+            return Ok(None);
+        }
+
         let hash = xxh3_64(key(caller, name)?.as_bytes()) as usize;
-        Ok(self.memo_turns[hash % self.memo_turns.len()].lock().await)
+        Ok(Some(self.memo_turns[hash % self.memo_turns.len()].lock().await))
     }
 
     /// A number for the names of memos, which changes when some of the caller's spans are redacted or replayed.

@@ -5,8 +5,9 @@
 //!                                                          ─► thin to the budget ─► spans: reads and masks them
 //! ```
 //!
-//! Guarantee: the same blocks give the same sample, and the row groups that are read grow neither with the range nor
-//! with the number of partitions. Its limits are no warning of the answer: [`Sample::describe`] names them.
+//! Guarantee: the same blocks give the same sample while memory suffices, and the row groups that are read grow neither
+//! with the range nor with the number of partitions. Its limits are no warning of the answer: [`Sample::describe`]
+//! names them.
 
 mod census;
 mod draw;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use vivace_model::quantity::estimated_count;
 use vivace_model::{TraceId, UnixNanos};
+use vivace_proto::internal::DrawnTrace;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_traceql::draw::thin;
 
@@ -46,7 +48,8 @@ const DRAWN_MIN: usize = 100;
 const WIDER_SCAN_FACTOR: f64 = 8.0;
 /// If the spans of a sample exceed a limit of memory, it is made this many times smaller, and read again.
 const SHRINK_FACTOR: usize = 4;
-const RETRIES_MAX: usize = 3;
+/// While other queries have the memory, a sample shrinks only this often. A smaller one would be worse than a retry.
+const BUSY_RETRIES_MAX: usize = 2;
 
 /// A request for the traces with a matching span that starts in a time range.
 #[derive(Clone, Debug)]
@@ -231,7 +234,7 @@ impl Engine {
         spans_max: usize,
     ) -> Result<QueryResult<Vec<SampledTrace>>, QueryError> {
         let mut read_spans_max = READ_SPANS_MAX;
-        let mut retries = 0;
+        let mut busy_retries = 0;
 
         loop {
             let mut traces = std::mem::take(&mut drawn.traces);
@@ -239,18 +242,27 @@ impl Engine {
                 thin(&mut traces, spans_max, |trace| {
                     (trace.spans as usize).clamp(TRACE_SPANS_MIN, TRACE_SPANS_MAX)
                 });
-                thin(&mut traces, read_spans_max, |trace| TRACE_SPANS_MIN.max(trace.spans as usize));
+                thin(&mut traces, read_spans_max, read_cost);
                 Ok(traces)
             })
             .await?;
 
-            match self.spans_of(population, drawn).await {
-                Err(error) if is_too_large(&error) && retries < RETRIES_MAX => retries += 1,
+            let error = match self.spans_of(population, drawn).await {
+                Err(error) if drawn.traces.len() >= SHRINK_FACTOR => error,
                 result => return result,
+            };
+            if error.lacks_memory() && busy_retries < BUSY_RETRIES_MAX {
+                busy_retries += 1;
+            } else if !is_too_large(&error) {
+                return Err(error);
             }
 
-            let spans: usize = drawn.traces.iter().map(|trace| trace.spans as usize).sum();
-            read_spans_max = spans / SHRINK_FACTOR;
+            read_spans_max = drawn.traces.iter().map(read_cost).sum::<usize>() / SHRINK_FACTOR;
         }
     }
+}
+
+/// What a trace takes of the budget for reading, in spans.
+fn read_cost(trace: &DrawnTrace) -> usize {
+    TRACE_SPANS_MIN.max(trace.spans as usize)
 }

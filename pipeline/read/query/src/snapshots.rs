@@ -93,9 +93,8 @@ impl Engine {
         let Some(mut new_slots) = self.snapshots.take_new_slots() else { return };
 
         let slots = stream::poll_fn(|context| new_slots.poll_recv(context));
-        slots
-            .for_each_concurrent(None, |slot| TenantContext::of(slot.tenant.as_str()).run(self.keep(slot)))
-            .await;
+        // The watcher waits for these rounds.
+        slots.for_each_concurrent(None, |slot| TenantContext::with_priority().run(self.keep(slot))).await;
     }
 
     /// Runs a round at each tick, and whenever a caller lacks a snapshot, until nobody asks any more.

@@ -21,14 +21,15 @@ mod trace_answer;
 
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use prometheus_client::metrics::counter::Counter;
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 use tracing::error;
-use vivace_compute::{CancelOnDrop, TenantContext};
+use vivace_compute::CancelOnDrop;
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::{
     PartStream, RecentColumnsPart, RecentColumnsRequest, RecentTracePart, RecentTraceRequest,
 };
-use vivace_runtime::caught;
+use vivace_runtime::{caught, context_of_request};
 
 pub use self::buffer::{BufferMemory, RecentBuffer, RecentBuffers, Serving};
 use self::error::{RecentError, RecentStream};
@@ -64,6 +65,7 @@ impl RecentData {
     /// belongs to the tenant context. `cancel` is dropped with it.
     fn respond<P: Send + 'static>(
         &self,
+        metadata: &MetadataMap,
         tenant: String,
         partition: u32,
         cancel: Option<CancelOnDrop>,
@@ -71,7 +73,7 @@ impl RecentData {
     ) -> Response<PartStream<P>> {
         let RecentCounters { requests, refused, panics } = self.counters.clone();
         requests.inc();
-        let tenant_context = TenantContext::of(&tenant);
+        let tenant_context = context_of_request(metadata, &tenant);
 
         // By the end of `answer` it is fixed which records the answer covers.
         let buffer = self.store.buffer(partition);
@@ -110,24 +112,32 @@ impl Recent for RecentData {
         &self,
         request: Request<RecentColumnsRequest>,
     ) -> Result<Response<Self::ColumnsStream>, Status> {
-        let (request, (budget, cancel)) = (request.into_inner(), self.store.budget());
+        let (metadata, _, request) = request.into_parts();
+        let (budget, cancel) = self.store.budget();
         let tenant = request.search.as_ref().map(|search| search.tenant.clone()).unwrap_or_default();
         let partition = request.partition;
         let answer = match request.stretches {
             Some(_) => stretches_answer::answer(self.store.clone(), request, budget).boxed(),
             None => columns_answer::answer(self.store.clone(), request, budget).boxed(),
         };
-        Ok(self.respond(tenant, partition, cancel, answer))
+        Ok(self.respond(&metadata, tenant, partition, cancel, answer))
     }
 
     async fn trace(
         &self,
         request: Request<RecentTraceRequest>,
     ) -> Result<Response<Self::TraceStream>, Status> {
-        let (request, (budget, cancel)) = (request.into_inner(), self.store.budget());
+        let (metadata, _, request) = request.into_parts();
+        let (budget, cancel) = self.store.budget();
         let tenant = request.tenant.clone();
         let partition = request.partition;
-        Ok(self.respond(tenant, partition, cancel, trace_answer::answer(self.store.clone(), request, budget)))
+        Ok(self.respond(
+            &metadata,
+            tenant,
+            partition,
+            cancel,
+            trace_answer::answer(self.store.clone(), request, budget),
+        ))
     }
 }
 

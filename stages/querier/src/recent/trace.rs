@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
-use tonic::{Request, Status};
+use tonic::Status;
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentTracePart, RecentTraceRequest};
+use vivace_runtime::request_in_context;
 use vivace_spans::Excerpt;
 
 use super::{RecentQuery, RecentStart};
@@ -54,7 +55,7 @@ impl RecentQuery for RecentTraceQuery {
             incarnation: from.incarnation,
             excerpt: self.excerpt.to_message(),
         };
-        Ok(source.trace(Request::new(request)).await?.into_inner())
+        Ok(source.trace(request_in_context(request)).await?.into_inner())
     }
 
     fn through(part: &RecentTracePart) -> Offset {

@@ -4,12 +4,13 @@
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
-use tonic::{Request, Status};
+use tonic::Status;
 use vivace_model::scan::{TimeRange, TraceRuns, TraceShare};
 use vivace_model::{Offset, WorkBudget};
 use vivace_proto::internal::{
     PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, RecentSharding, Search,
 };
+use vivace_runtime::request_in_context;
 use vivace_spans::{decode_batches, trace_runs};
 
 use super::sinks::RowSink;
@@ -78,7 +79,7 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
             shares,
             stretches: None,
         };
-        Ok(source.columns(Request::new(request)).await?.into_inner())
+        Ok(source.columns(request_in_context(request)).await?.into_inner())
     }
 
     fn through(part: &RecentColumnsPart) -> Offset {

@@ -2,13 +2,14 @@
 //! Does not own: which source is asked (`recent`).
 
 use arrow::array::RecordBatch;
-use tonic::{Request, Status};
+use tonic::Status;
 use vivace_memory::{Part, Permit};
 use vivace_model::{Offset, WorkBudget};
 use vivace_proto::internal::{
     self, PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, RecentSharding,
     SearchJobMetrics, Stretches,
 };
+use vivace_runtime::request_in_context;
 
 use super::query::decode;
 use super::sinks::{KeepRows, KeptRows, RowSink};
@@ -120,7 +121,7 @@ impl RecentQuery for StretchesQuery<'_> {
             stretches: Some(self.stretches.clone()),
             ..RecentColumnsRequest::default()
         };
-        Ok(source.columns(Request::new(request)).await?.into_inner())
+        Ok(source.columns(request_in_context(request)).await?.into_inner())
     }
 
     fn through(part: &RecentColumnsPart) -> Offset {

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use tonic::Request;
-use vivace_model::{ByteSize, Limits, Overrides, QueryLimits, TenantId, TenantLimits};
+use vivace_model::{ByteSize, Limits, Overrides, QueryLimits, TenantContext, TenantId, TenantLimits};
 use vivace_proto::tempopb::SearchRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 use vivace_query::TenantLabels;
@@ -57,6 +57,29 @@ async fn a_query_does_not_wait_behind_those_of_another_tenant() {
         // It has a job for each partition, and half of the slots.
         assert!(took <= JOB * PARTITIONS / 2, "{took:?} beside {queries} queries");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_watcher_waits_neither_for_the_viewers_of_its_tenant_nor_for_their_limit() {
+    let config =
+        Config { queries_running_max: 4, queries_max: 30, jobs_in_flight_max: 4, ..Config::default() };
+    let fixture = slow(config, QueryLimits { concurrent_max: 4, ..QueryLimits::default() }).await;
+
+    let viewers = join_all((0..300).map(|_| ask(&fixture, "a", SEARCH)));
+    let watcher = async {
+        sleep(JOB / 2).await;
+        let begun = Instant::now();
+        let answer = TenantContext::with_priority().run(ask(&fixture, "a", SEARCH)).await;
+        (answer, begun.elapsed())
+    };
+    let (answer, took) = tokio::select! {
+        biased;
+        answers = viewers => panic!("{} are done", answers.len()),
+        watcher = watcher => watcher,
+    };
+
+    assert_eq!(answer.status, 200, "{}", answer.text());
+    assert!(took <= JOB * PARTITIONS / 2, "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -118,7 +118,7 @@ async fn without_memory_the_answer_names_the_limit() {
     let spans: Vec<Span> = (0..50).map(|number| span(&format!("s{number}"), number)).collect();
     fixture.append(home(), &[traces(spans)]).await;
     let answer = fixture.get(&format!("/api/traces/{TRACE_HEX}"), &[]).await;
-    assert!(matches!(answer.status.as_u16(), 422 | 429), "{} {}", answer.status, answer.text());
+    assert_eq!(answer.status, 422, "{}", answer.text());
     assert!(
         answer.text().contains("answers") && answer.text().contains("VIVACE_MEMORY_LIMIT"),
         "{}",

@@ -161,7 +161,7 @@ async fn cached_series_count_against_the_memory_of_answers() {
         fixture.refresh().await;
         assert_eq!(status(second - 100, second + 100).await, 200);
     }
-    assert_eq!(status(900, 3200).await, 429);
+    assert_eq!(status(900, 3200).await, 422);
     assert_eq!(querier.finds().iter().flat_map(paths).count(), 3, "all three results were cached");
 }
 

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use super::state::Fit;
+use super::state::{Fit, Owner};
 use crate::{Governor, Part};
 
 /// Closes idle connections until they have released this many bytes.
@@ -47,14 +47,14 @@ impl Governor {
     }
 
     /// Takes a grant back if connections have borrowed its memory, and are too busy to return it.
-    pub(super) fn undo_if_lent(&self, part: Part, bytes: usize) -> Result<(), Fit> {
+    pub(super) fn undo_if_lent(&self, part: Part, bytes: usize, owner: Owner) -> Result<(), Fit> {
         let mut state = self.state.lock();
         let lacking = state.total().saturating_sub(self.shares.budget());
         let has_borrowed = state.used(Part::Connections) > self.shares.of(Part::Connections).ceiling;
         if lacking == 0 || !has_borrowed {
             return Ok(());
         }
-        state.release(part, bytes);
+        state.release(part, bytes, owner);
         Err(Fit::Budget(lacking))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::state::Owner;
 use crate::{Governor, MemoryExhausted, Part};
 
 /// Reserved memory of one part.
@@ -10,12 +11,13 @@ pub struct Permit {
     governor: Arc<Governor>,
     part: Part,
     bytes: usize,
+    owner: Owner,
 }
 
 impl Permit {
     /// Wraps bytes that were already taken.
-    pub(super) const fn new(governor: Arc<Governor>, part: Part, bytes: usize) -> Self {
-        Self { governor, part, bytes }
+    pub(super) const fn new(governor: Arc<Governor>, part: Part, bytes: usize, owner: Owner) -> Self {
+        Self { governor, part, bytes, owner }
     }
 
     /// Reserved bytes.
@@ -36,11 +38,12 @@ impl Permit {
     /// # Errors
     /// [`MemoryExhausted`] says what to do. The permit is unchanged.
     pub fn grow(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
-        let taken = self.governor.take_or_shrink(self.part, bytes, None);
+        let taken = self.governor.take_or_shrink(self.part, bytes, None, self.owner);
         if let Err(fit) = taken {
             // What the permit has already counts, too: a retry would need it again.
-            let never = self.governor.is_never(self.part, self.bytes.saturating_add(bytes));
-            return Err(MemoryExhausted { never, ..self.governor.refuse(self.part, bytes, fit) });
+            let refusal = self.governor.refuse(self.part, bytes, fit, self.owner);
+            let never = refusal.never || self.governor.is_never(self.part, self.bytes.saturating_add(bytes));
+            return Err(MemoryExhausted { never, ..refusal });
         }
 
         self.bytes += bytes;
@@ -51,7 +54,7 @@ impl Permit {
     pub fn shrink_to(&mut self, bytes: usize) {
         let surplus = self.bytes.saturating_sub(bytes);
         self.bytes -= surplus;
-        self.governor.release(self.part, surplus);
+        self.governor.release(self.part, surplus, self.owner);
     }
 
     /// Resizes the permit to `bytes`.
@@ -70,7 +73,7 @@ impl Permit {
     /// below the budget again.
     pub fn force_resize(&mut self, bytes: usize) {
         if bytes > self.bytes {
-            self.governor.take_measured(self.part, bytes - self.bytes);
+            self.governor.take_measured(self.part, bytes - self.bytes, self.owner);
             self.bytes = bytes;
         }
         self.shrink_to(bytes);
@@ -82,6 +85,7 @@ impl Permit {
     /// If it is of another part.
     pub fn merge(&mut self, mut other: Self) {
         assert!(self.part == other.part, "merged a permit of {} into one of {}", other.part, self.part);
+        self.governor.transfer(self.part, other.bytes, other.owner, self.owner);
         self.bytes += std::mem::take(&mut other.bytes);
     }
 
@@ -90,7 +94,7 @@ impl Permit {
     pub fn split(&mut self, bytes: usize) -> Self {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
-        Self::new(Arc::clone(&self.governor), self.part, bytes)
+        Self::new(Arc::clone(&self.governor), self.part, bytes, self.owner)
     }
 }
 

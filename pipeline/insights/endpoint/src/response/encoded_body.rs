@@ -17,7 +17,7 @@ use http_body::{Frame, SizeHint};
 use serde::Serialize;
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_model::ByteSize;
-use vivace_query::{QueryError, compute, refusal_beside};
+use vivace_query::{QueryError, compute};
 
 use crate::api::Api;
 
@@ -57,9 +57,6 @@ pub struct Encoded {
     most: ByteSize,
     /// Each chunk gets its share.
     memory: Permit,
-    governor: Arc<Governor>,
-    /// What the request has reserved for the source of the answer.
-    source_bytes: usize,
     short: Option<MemoryExhausted>,
 }
 
@@ -74,13 +71,7 @@ impl Encoded {
     /// An empty answer that may grow to `most`.
     pub fn new(governor: &Arc<Governor>, most: ByteSize) -> Self {
         let memory = governor.empty(Part::Answers);
-        let governor = Arc::clone(governor);
-        Self { chunks: VecDeque::new(), bytes: 0, most, memory, governor, source_bytes: 0, short: None }
-    }
-
-    /// Says how much its request has reserved meanwhile, which decides whether a retry can help.
-    pub fn beside(self, source_bytes: usize) -> Self {
-        Self { source_bytes, ..self }
+        Self { chunks: VecDeque::new(), bytes: 0, most, memory, short: None }
     }
 
     /// Why encoding failed.
@@ -91,7 +82,7 @@ impl Encoded {
     /// Reserves memory, then adds the chunk that `make` returns.
     pub fn add(&mut self, bytes: usize, make: impl FnOnce() -> Vec<u8>) -> io::Result<()> {
         if let Err(short) = self.memory.grow(bytes) {
-            self.short = Some(refusal_beside(short, self.source_bytes + self.bytes, &self.governor));
+            self.short = Some(short);
             return Err(io::ErrorKind::OutOfMemory.into());
         }
         let chunk = Chunk { bytes: make(), memory: self.memory.split(bytes) };
@@ -200,8 +191,9 @@ mod tests {
     #[test]
     fn an_answer_that_does_not_fit_beside_its_source_is_too_large() {
         let memory = Governor::new(Shares::exact(1 << 20, &[(Part::Answers, 1 << 20, 0)]));
-        let source = memory.reserve(Part::Answers, 900 << 10).unwrap();
-        let mut encoded = Encoded::new(&memory, ByteSize::mib(64)).beside(source.bytes());
+        let query = vivace_model::TenantContext::new("a");
+        let _source = query.enter(|| memory.reserve(Part::Answers, 900 << 10)).unwrap();
+        let mut encoded = query.enter(|| Encoded::new(&memory, ByteSize::mib(64)));
 
         encoded.write_all(&[0; 2 * CHUNK_BYTES]).unwrap_err();
         assert_eq!(encoded.failure().status(), 422);

@@ -22,8 +22,8 @@ use super::stores::IncidentStores;
 
 /// Interval of turns.
 pub(super) const TURN_EVERY: Duration = Duration::from_secs(30);
-/// Maximum number of tenants whose spans are judged at once. Each runs one query at a time, so most permits of the
-/// engine stay for people.
+/// Maximum number of tenants whose spans are judged at once. Each runs one query at a time, so most of the
+/// queriers' time stays for people.
 const LOOKS_MAX: usize = 8;
 /// Maximum number of tenants that wait at once for their records or for a destination.
 const EXCHANGES_MAX: usize = 32;

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 use vivace_api::answers::IncidentAnswer;
+use vivace_compute::TenantContext;
 use vivace_model::{TenantId, UnixNanos, causes};
 use vivace_query::{QueryError, rfc_3339};
 use vivace_storage::DocumentError;
@@ -21,7 +22,7 @@ use super::lease::Standing;
 use super::record_store::SharedDocuments;
 use super::records::State;
 use super::reporter::Reporter;
-use super::sender::{FAILURE_KEPT, caller_for};
+use super::sender::FAILURE_KEPT;
 use super::shared::{Shared, TURN_EVERY};
 use super::step::Look;
 use super::stores::IncidentStores;
@@ -115,8 +116,8 @@ impl TenantWatcher {
     }
 
     pub(super) async fn turn(&mut self) {
-        let context = caller_for(&self.tenant).tenant_context();
-        context.run(Box::pin(self.attend())).await;
+        // An outage brings many viewers, and must be reported nevertheless.
+        TenantContext::with_priority().run(Box::pin(self.attend())).await;
 
         let state = self.state().await;
         self.is_idle = self.held.is_some() && self.failure.is_none() && state.is_idle();

@@ -433,7 +433,8 @@ impl<'a> JobRunner<'a> {
             }
             // The other jobs of this query may have had the memory.
             Some(Err(JobFailure::Query(error)))
-                if error.lacks_memory() && self.scheduler.make_room(ticket) =>
+                if (error.lacks_memory() || matches!(error, QueryError::Memory(_)))
+                    && self.scheduler.make_room(ticket) =>
             {
                 self.limit_requests();
                 self.scheduler.add(job.shard, vec![job.work]);

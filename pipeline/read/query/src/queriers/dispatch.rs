@@ -7,7 +7,7 @@ use std::time::Duration;
 use tonic::{Code, Status};
 use tracing::field::Empty;
 use tracing::{Instrument, debug, info_span};
-use vivace_compute::FairSemaphore;
+use vivace_compute::{FairSemaphore, TenantContext};
 use vivace_proto::internal::{BLOCK_METADATA, is_out_of_time};
 use vivace_runtime::GrpcClient;
 
@@ -155,7 +155,11 @@ impl Dispatcher {
                 bytes = job.bytes_estimated() as i64,
             );
 
-            let attempt = job.attempt(&member.service, &self.budget).instrument(span.clone());
+            // Only the last attempt shows that the query can never fit, and not just beside its other jobs.
+            let is_last = without_memory == WithoutMemory::Waits && tried.len() >= MEMORY_RETRIES_MAX;
+            let context = if is_last { TenantContext::current() } else { TenantContext::current().retried() };
+
+            let attempt = job.attempt(&member.service, context, &self.budget).instrument(span.clone());
             let status = match attempt.await {
                 Ok(answer) => return Ok(answer),
                 Err(AttemptError::Refused(error)) => return Err(JobFailure::Query(error)),

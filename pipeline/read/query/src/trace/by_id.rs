@@ -36,15 +36,11 @@ impl Engine {
         let [first, second] = requests;
 
         self.as_one_query(caller, &first.trace_id.to_string(), move |caller| async move {
-            let budget = &self.dispatcher.budget;
             let first_fragments = self.gather(&caller, first, Excerpt::Full).await?;
             let second_fragments = self.gather(&caller, second, Excerpt::Full).await?;
 
-            let first = self.decode(&caller, first, Excerpt::Full, first_fragments).await;
-            let first = first.map_err(|error| budget.error_beside(error, &second_fragments.memory))?;
-
-            let second = self.decode(&caller, second, Excerpt::Full, second_fragments).await;
-            let second = second.map_err(|error| budget.error_beside(error, &first.memory))?;
+            let first = self.decode(&caller, first, Excerpt::Full, first_fragments).await?;
+            let second = self.decode(&caller, second, Excerpt::Full, second_fragments).await?;
 
             let mut pair = [first, second];
             for found in &mut pair {

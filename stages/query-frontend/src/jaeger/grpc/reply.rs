@@ -6,7 +6,7 @@ use vivace_endpoint::response::encoded_body::check_size;
 use vivace_memory::{Part, Permit};
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::parts::{PART_BYTES_MAX, chunks, split};
-use vivace_query::{QueryError, compute_over, refusal_beside};
+use vivace_query::{QueryError, compute_over};
 
 use crate::jaeger::context::Context;
 use crate::jaeger::messages::{FindTraceSummariesResponse, TraceSummary};
@@ -34,7 +34,7 @@ impl Reply {
         if !keep_what_fits(&mut items, &mut room) {
             context.warn(Some("the list is cut to one message of gRPC; ask over HTTP for all of it".into()));
         }
-        Self::encode(context, ITEM_BYTES_MAX - room, 0, move || vec![message(items).encode_to_vec().into()])
+        Self::encode(context, ITEM_BYTES_MAX - room, move || vec![message(items).encode_to_vec().into()])
             .await
     }
 
@@ -42,7 +42,7 @@ impl Reply {
         let bytes = all.iter().map(framed).sum();
         check_size(bytes, context.api.config.answer_bytes_max)?;
         let message = |summaries| Bytes::from(FindTraceSummariesResponse { summaries }.encode_to_vec());
-        Self::encode(context, bytes, 0, move || {
+        Self::encode(context, bytes, move || {
             chunks(all, PART_BYTES_MAX, framed).into_iter().map(message).collect()
         })
         .await
@@ -51,7 +51,6 @@ impl Reply {
     /// Each message has spans of one trace.
     pub(super) async fn of_traces(context: &Context, traces: Traces) -> Result<Self, QueryError> {
         let Traces { found, bytes, permit, .. } = traces;
-        let source_bytes = permit.bytes();
         let encode = move || {
             let (_permit, mut messages) = (permit, Vec::new());
             for (_, mut trace) in found {
@@ -60,19 +59,16 @@ impl Reply {
             }
             messages
         };
-        Self::encode(context, bytes, source_bytes, encode).await
+        Self::encode(context, bytes, encode).await
     }
 
-    /// `encode` returns about `bytes`, and has reserved `source_bytes` for what it encodes.
+    /// `encode` returns about `bytes`.
     async fn encode(
         context: &Context,
         bytes: usize,
-        source_bytes: usize,
         encode: impl FnOnce() -> Vec<Bytes> + Send + 'static,
     ) -> Result<Self, QueryError> {
-        let governor = &context.api.memory;
-        let reserved = governor.reserve(Part::Answers, bytes);
-        let mut memory = reserved.map_err(|short| refusal_beside(short, source_bytes, governor))?;
+        let mut memory = context.api.memory.reserve(Part::Answers, bytes)?;
         let messages = compute_over(bytes, move || Ok(encode())).await?;
         memory.resize(messages.iter().map(Bytes::len).sum())?;
         Ok(Self { messages, memory })

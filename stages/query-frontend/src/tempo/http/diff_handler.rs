@@ -148,7 +148,7 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
         };
         let (summary, patch) = diff([&traces[0], &traces[1]], reserve)?;
 
-        let mut encoded = Encoded::new(&api.memory, api.config.answer_bytes_max).beside(memory.bytes());
+        let mut encoded = Encoded::new(&api.memory, api.config.answer_bytes_max);
         let written = format.unwrap_or_default().write(&mut encoded, &summary, &patch);
         written.map_err(|_| encoded.failure()).map(|()| encoded.into_body())
     });

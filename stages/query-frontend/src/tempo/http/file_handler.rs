@@ -87,7 +87,8 @@ async fn answer(
     let id = FileParameters::read(&params).id.as_deref().map(pasted_trace).transpose()?;
     let mut memory = api.memory.empty(Part::Answers);
     let file = receive(body, &mut memory).await?;
-    let (encoded, now) = (Encoded::new(&api.memory, ANSWER_BYTES_MAX), api.now());
+    let mut encoded = Encoded::new(&api.memory, ANSWER_BYTES_MAX);
+    let now = api.now();
     // The work ends when the client has gone, or at the timeout of queries.
     let budget = WorkBudget::unlimited();
     let _cancel = budget.cancel_on_drop();
@@ -96,7 +97,6 @@ async fn answer(
         drop(file);
 
         let only = contents.take_only().map(|trace| decode(trace, &mut memory)).transpose()?;
-        let mut encoded = encoded.beside(memory.bytes());
         match write(&mut encoded, &contents, &report, only).map_err(|_| encoded.failure()) {
             Err(QueryError::TooLarge(_)) => Err(too_large()),
             written => written.map(|()| encoded.into_body()),
@@ -143,9 +143,7 @@ fn read(
         if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     match refusal.get() {
-        Some(short) => {
-            Err(refusal_of(*short, memory.bytes() + of_reader.borrow().bytes() + of_spans.bytes()))
-        }
+        Some(short) => Err(refusal_of(*short)),
         None if budget.check().is_err() => Err(QueryError::Stopped),
         None if limits.is_too_large() => Err(too_large()),
         None if report.spans == 0 => Err(QueryError::Invalid(report.no_spans("the file"))),
@@ -159,15 +157,15 @@ fn read(
 /// Decodes the trace of a file, if there is memory for its messages and its outline.
 fn decode(trace: EncodedTrace, memory: &mut Permit) -> Result<(TraceId, TracesData), QueryError> {
     let bytes = trace.protobuf.len() + trace.decoded_bytes() + trace.spans * OUTLINE_SPAN_BYTES;
-    memory.resize(bytes).map_err(|short| refusal_of(short, memory.bytes()))?;
+    memory.resize(bytes).map_err(refusal_of)?;
 
     let id = trace.id;
     Ok((id, trace.decode().map_err(|error| QueryError::Invalid(error.to_string()))?))
 }
 
-/// A retry cannot help if the request, which has `reserved` bytes in several permits, alone exceeds the limit.
-fn refusal_of(short: MemoryExhausted, reserved: usize) -> QueryError {
-    if !short.never && reserved + short.bytes <= short.limit {
+/// A file that can never fit has a remedy of its own.
+fn refusal_of(short: MemoryExhausted) -> QueryError {
+    if !short.never {
         return short.into();
     }
 

@@ -154,7 +154,7 @@ async fn protobuf(
     permit: MemoryPermit,
 ) -> Result<Response, QueryError> {
     let is_small = is_small(spans, &permit);
-    let mut encoded = Encoded::new(&api.memory, api.config.trace_bytes_max).beside(permit.bytes());
+    let mut encoded = Encoded::new(&api.memory, api.config.trace_bytes_max);
     let encode = move || {
         let _permit = permit;
         encoded.add(message.encoded_len(), || message.encode_to_vec()).map_err(|_| encoded.failure())?;

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use futures::TryStreamExt;
 use prost::Message;
-use tonic::{Request, Status};
+use tonic::Status;
+use vivace_compute::TenantContext;
 use vivace_job::{FollowUp, FullTraceScan, Job, JobOutcome, Task, TraceSeeds};
 use vivace_model::time_units::DAY;
 use vivace_proto::internal::search_job_part::Found;
@@ -12,6 +13,7 @@ use vivace_proto::internal::{
     BlockRef, JobCosts, JobMetrics, QuerierService, RecentSharding, SUBJOB_ROW_GROUPS, SearchJobMetrics,
     TraceJob,
 };
+use vivace_runtime::request_in_context;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::QueryError;
@@ -44,10 +46,11 @@ pub(crate) trait Dispatchable: Sync {
     /// The bytes that were read for an answer.
     fn bytes_read(answer: &Self::Answer) -> u64;
 
-    /// Runs the job on one querier, once.
+    /// Runs the job on one querier, once. The querier works in `context`.
     fn attempt(
         &self,
         querier: &QuerierService,
+        context: TenantContext,
         budget: &MemoryBudget,
     ) -> impl Future<Output = Result<Self::Answer, AttemptError>> + Send;
 }
@@ -120,9 +123,11 @@ impl Dispatchable for TraceJob {
     async fn attempt(
         &self,
         querier: &QuerierService,
+        context: TenantContext,
         budget: &MemoryBudget,
     ) -> Result<TraceJobAnswer, AttemptError> {
-        let mut stream = querier.trace(Request::new(self.clone())).await?.into_inner();
+        let call = async { querier.trace(request_in_context(self.clone())).await };
+        let mut stream = context.run(call).await?.into_inner();
         let mut parts = Vec::new();
         let mut permit = MemoryPermit::default();
 
@@ -278,9 +283,11 @@ impl Dispatchable for Job {
     async fn attempt(
         &self,
         querier: &QuerierService,
+        context: TenantContext,
         budget: &MemoryBudget,
     ) -> Result<SearchJobAnswer, AttemptError> {
-        let mut stream = querier.search(Request::new(self.clone().into_message())).await?.into_inner();
+        let call = async { querier.search(request_in_context(self.clone().into_message())).await };
+        let mut stream = context.run(call).await?.into_inner();
         let mut parts = Vec::new();
         let mut permit = MemoryPermit::default();
 

@@ -168,9 +168,9 @@ async fn without_a_querier_a_job_fails() {
 async fn bytes_over_the_budget_are_refused() {
     let flaky = Flaky::new(0, Failure::CutOff);
     let mut dispatcher = dispatcher(&[&flaky]);
-    dispatcher.budget = MemoryBudget::new(1024, Governor::unlimited());
+    dispatcher.budget = MemoryBudget::new(4, Governor::unlimited());
 
     let failure = run(&dispatcher).await.unwrap_err();
-    assert!(matches!(failure, JobFailure::Query(QueryError::Busy(_))));
+    assert!(matches!(failure, JobFailure::Query(QueryError::Memory(_))));
     assert_eq!(flaky.attempts(), 1);
 }

@@ -2,7 +2,7 @@
 
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use vivace_doubles::store::{Faults, FaultyStore};
-use vivace_memory::{Governor, Part, Shares};
+use vivace_memory::{Governor, Part, Permit, Shares};
 use vivace_model::TenantId;
 use vivace_query_fixture::scripted::Scripted;
 use vivace_query_fixture::{IncidentsConfig, PARTITIONS};
@@ -20,6 +20,13 @@ fn histories_within(bytes: usize) -> (Options, Arc<Governor>) {
     (Options { memory: Some(Arc::clone(&memory)), ..Options::default() }, memory)
 }
 
+/// Leaves nothing even to the watcher.
+fn take_all_histories(memory: &Arc<Governor>) -> Permit {
+    let mut taken = memory.empty(Part::Histories);
+    taken.force_resize(memory.most(Part::Histories) + memory.shares().priority_allowance());
+    taken
+}
+
 /// Some requests a minute, during these minutes before the end of the data.
 fn steady(service: &str, minutes: Range<u64>, every: usize, has_failed: bool) -> ResourceSpans {
     let numbers = (minutes.start * 30 + 1..minutes.end * 30).step_by(every);
@@ -35,7 +42,7 @@ async fn a_watcher_that_fails_is_a_problem_at_once_and_an_incident_after_ten_min
     let mut installation = Installation::with(options, spans_of(&[]), FIRST_ROUND).await;
     let mut watchers = [installation.watcher()];
 
-    let taken = memory.reserve(Part::Histories, 1 << 20).unwrap();
+    let taken = take_all_histories(&memory);
     installation.watch(&mut watchers, 9).await;
     assert!(installation.problems()[0].contains("more memory"), "{:?}", installation.problems());
     assert_eq!(installation.states(), [""; 0]);
@@ -107,7 +114,7 @@ async fn views_show_an_open_incident_and_no_invented_service_from_the_first_minu
 async fn a_stall_is_not_listed_for_ever_after_watching_was_switched_off() {
     let (options, memory) = histories_within(1 << 20);
     let mut installation = Installation::with(options, spans_of(&[]), FIRST_ROUND).await;
-    let taken = memory.reserve(Part::Histories, 1 << 20).unwrap();
+    let taken = take_all_histories(&memory);
     installation.watch(&mut [installation.watcher()], 11).await;
 
     drop(taken);
