@@ -7,8 +7,8 @@ use vivace_model::{ByteSize, partition_of};
 use vivace_proto::internal::RecentTracePart;
 
 use super::{
-    CART, CART_HEX, Config, Duration, Fixture, Jaeger, NOW, ORDER, ORDER_HEX, Options, PARTITIONS, S,
-    SpanKind, TracesData, cart, encoded, of_service, span,
+    CART, CART_HEX, Config, Duration, Fixture, Jaeger, NOW, ORDER, ORDER_HEX, Options, PARTIAL, PARTITIONS,
+    S, SpanKind, TracesData, cart, encoded, of_service, span,
 };
 use crate::tests::scripted::with_range_limits;
 
