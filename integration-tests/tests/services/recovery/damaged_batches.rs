@@ -13,7 +13,7 @@ use vivace_integration_tests::{KafkaBroker, SPANS_TOPIC, Stage, Vivace, VivaceOp
 use vivace_log::{Compression, KafkaConfig, KafkaLog, Log, NewRecord, Record, Retention, TopicSpec};
 use vivace_model::{Offset, Partition};
 
-use super::{STEP_LIMIT, TEST_LIMIT, counts, send, shows};
+use super::{STEP_LIMIT, TEST_LIMIT, send, shows};
 
 /// Positions in the header of a batch. The checksum covers all from the attributes on.
 const BASE_OFFSET: usize = 0;
@@ -240,14 +240,16 @@ async fn damaged_spans_are_a_loss_in_answers_status_and_audit() -> Result<()> {
         }
         damage_batch(&kafka, "vivace.owners", 0, OF_ANY_BATCH[0].1)?;
 
-        for spans in [3, 4] {
+        for spans in [3.0, 4.0] {
             vivace.spawn()?;
             vivace.wait_ready().await?;
-            counts(&vivace, spans).await?;
             shows(&vivace, "/api/status/overview", "are lost").await?;
             eventually(STEP_LIMIT, async || {
-                let answer = reqwest::get(format!("{}/api/search", vivace.api())).await?;
+                let query = "since=1h&q=%7B%7D%7Ccount_over_time()";
+                let answer = reqwest::get(format!("{}/api/metrics/query?{query}", vivace.api())).await?;
                 ensure!(answer.headers().contains_key("x-vivace-warning"), "{answer:?}");
+                let result: serde_json::Value = answer.json().await?;
+                ensure!(result["series"][0]["value"].as_f64() == Some(spans), "{result}");
                 Ok(())
             })
             .await?;
