@@ -15,20 +15,44 @@ const CERTAIN_ONE_IN: u64 = 32;
 /// Ports never borrow the last N-th of the budget. The kernel charges their sockets to the container, too.
 const UNBORROWED_ONE_IN: usize = 16;
 
+/// Small requests make connections give back borrowed memory until they have one N-th of the budget.
+const BURST_ONE_IN: usize = 8;
+/// A reservation of this size is that of a large request. Others grow by frames of at most 256 KiB.
+const LARGE_REQUEST_BYTES: usize = 1 << 20;
+
 /// The connections of this process. Idle ones are closed when other work lacks their memory.
 pub(crate) fn connection_pool(governor: &Arc<Governor>) -> Arc<ConnectionPool> {
     let memory = PortMemory::new(governor);
     let certain = memory.certain;
+    let borrows = memory.borrows;
     let pool = Arc::new(ConnectionPool::new(Box::new(memory), connection_files_max()));
 
-    // The pool has the governor, so a strong reference would keep both for ever.
+    // The pool has the governor, so strong references would keep both for ever.
     let weak_pool = Arc::downgrade(&pool);
-    governor.register_connections(move |bytes| {
-        if let Some(pool) = weak_pool.upgrade() {
+    let weak_governor = Arc::downgrade(governor);
+    governor.register_connections(move |lacking| {
+        let Some((pool, governor)) = weak_pool.upgrade().zip(weak_governor.upgrade()) else { return };
+        let bytes = if borrows { repayment(&governor, lacking) } else { lacking };
+        if bytes > 0 {
             pool.release(bytes, certain);
         }
     });
     pool
+}
+
+/// What connections give back of borrowed memory when a request lacks some.
+///
+/// A burst of small requests gets only a part. The pages of closed connections are scattered, and leave the process too
+/// late for it, so it would pass the limit. Its senders retry. A large request could never pass like that.
+fn repayment(governor: &Governor, lacking: usize) -> usize {
+    let budget = governor.shares().budget();
+    if lacking >= LARGE_REQUEST_BYTES {
+        // Small requests go on beside it.
+        return lacking + budget / UNBORROWED_ONE_IN;
+    }
+    let has_borrowed = governor.used(Part::Connections) > governor.shares().of(Part::Connections).ceiling;
+    let is_burst = governor.used(Part::InFlight) > budget / BURST_ONE_IN;
+    if has_borrowed && is_burst { 0 } else { lacking }
 }
 
 #[derive(Debug)]
@@ -129,6 +153,18 @@ mod tests {
         let _first = ports.governor.reserve(Part::InFlight, 16 << 20).unwrap();
         let refusal = ports.governor.reserve(Part::InFlight, 16 << 20).unwrap_err();
         assert!(!refusal.never && ports.governor.used(Part::InFlight) == 16 << 20);
+    }
+
+    #[test]
+    fn a_burst_of_small_requests_does_not_replace_all_connections() {
+        let ports = ports(Some("distributor"), "400MiB", false);
+        let governor = &ports.governor;
+        ports.resize(200 << 20);
+        assert_eq!(repayment(governor, 1000), 1000);
+
+        let _burst = governor.reserve(Part::InFlight, 40 << 20).unwrap();
+        assert_eq!(repayment(governor, 1000), 0);
+        assert!(repayment(governor, 8 << 20) > 8 << 20);
     }
 
     #[test]

@@ -93,8 +93,11 @@ impl AsyncRead for Socket {
         };
 
         let received = &buffer.filled()[before..];
-        let mut buffers =
-            Buffers { read_buffer_bytes: this.buffers.read_buffer_bytes.max(offered), ..this.buffers };
+        // A buffer that grows for a frame has the start of that frame already, and hyper offers only the rest.
+        let mut buffers = Buffers {
+            read_buffer_bytes: this.buffers.read_buffer_bytes.max(offered.next_power_of_two()),
+            ..this.buffers
+        };
         if !received.is_empty() {
             this.place.activity.received(received);
             if let Some(report) = this.on_unexpected_tls.take() {
