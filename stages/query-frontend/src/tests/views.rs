@@ -18,7 +18,6 @@ use axum::body::Body;
 use axum::http::Request;
 use object_store::{ObjectStoreExt, PutPayload};
 use serde_json::Value as Json;
-use tower::ServiceExt;
 use vivace_access::Mask;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
