@@ -24,8 +24,8 @@ use crate::retry::Retry;
 pub(super) const TABLE_OF_SPANS: &str = "/api/tables/spans";
 /// Maximum number of rows in that table.
 const ROWS_MAX: usize = 10_000;
-/// Maximum number of ids in a query. Its URL then fits the 8 KiB that proxies allow.
-const IDS_MAX: usize = 100;
+/// Maximum number of ids in a query. A pattern of twice as many is too large for the server.
+const IDS_MAX: usize = 500;
 /// Maximum number of concurrent requests.
 const REQUESTS_MAX: usize = 4;
 /// Milliseconds by which the starts of two copies may differ, as formats round times.
@@ -209,12 +209,17 @@ impl<'a> Duplicates<'a> {
     }
 
     fn request(&self, filter: Filter, spans: &[SpanKey]) -> Result<Request> {
-        let conditions: BTreeSet<String> = match filter {
-            Filter::Nothing => BTreeSet::new(),
-            Filter::Traces => spans.iter().map(|key| format!("trace:id=\"{}\"", key.trace)).collect(),
-            Filter::Spans => spans.iter().map(|key| format!("span:id=\"{:016x}\"", key.span)).collect(),
+        // One pattern is matched in one pass, while each comparison would take its own.
+        let any_of = |field: &str, ids: BTreeSet<String>| {
+            format!("{{{field}=~\"{}\"}}", Vec::from_iter(ids).join("|"))
         };
-        let query = format!("{{{}}}", Vec::from_iter(conditions).join("||"));
+        let query = match filter {
+            Filter::Nothing => "{}".to_owned(),
+            Filter::Traces => any_of("trace:id", spans.iter().map(|key| key.trace.to_string()).collect()),
+            Filter::Spans => {
+                any_of("span:id", spans.iter().map(|key| format!("{:016x}", key.span)).collect())
+            }
+        };
 
         let start_of = |key: Option<&SpanKey>| key.and_then(|key| key.start_millis).unwrap_or_default();
         self.table(&query, start_of(spans.first()), start_of(spans.last()))

@@ -102,11 +102,11 @@ async fn duplicates_are_found_among_more_spans_than_one_answer_lists() {
     let server = Server::start().await;
     let start = days_ago();
     server.process.send_spans(&request((1..=10_050).map(|span| (1, span)), start)).await;
-    server.process.send_spans(&request((2..=150).map(|trace| (trace, 1)), start)).await;
+    server.process.send_spans(&request((2..=600).map(|trace| (trace, 1)), start)).await;
 
     let of_giant = [1, 5000, 10_050, 10_051].map(|span| (1, span));
-    let file = request((2..=160).map(|trace| (trace, 1)).chain(of_giant), start);
-    assert_eq!(server.import(&file.to_string(), &[]), [11, 152]);
+    let file = request((2..=610).map(|trace| (trace, 1)).chain(of_giant), start);
+    assert_eq!(server.import(&file.to_string(), &[]), [11, 602]);
 }
 
 #[tokio::test]

@@ -84,7 +84,7 @@ async fn a_folder_is_imported_within_the_limits_and_exported_again() {
     let summary = shell.run("import saved saved/a", 3, &said);
     let query = summary.split_once("with: vivace ").unwrap().1;
     assert_eq!(shell.run(&format!("{query} --limit 99"), 0, &[]).matches("GET /cart").count(), 50);
-    shell.run("import saved/more --json", 0, &["\"spans\": 22"]);
+    shell.run("import saved/more --json", 0, &["\"duplicateSpans\": 22", "\"spans\": 0"]);
     for file in ["out.jsonl", "out.gz", "out.zst"] {
         shell.run(
             &format!("export {{status=error}} --since 10d -o {file}"),

@@ -12,6 +12,7 @@ use crate::open::{Client, StorageError, open_plain};
 use crate::{Document, ExplainedStore};
 
 const DELETED: &str = "<DeleteResult><Deleted><Key>a</Key></Deleted></DeleteResult>";
+const HEADERS: &str = "etag: 1\r\nlast-modified: Thu, 01 Jan 2026 00:00:00 GMT\r\nconnection: close\r\n";
 const NO_FILES: &str = "<ListBucketResult></ListBucketResult>";
 const GOOGLE_KEY: &str = r#"{"gcs_base_url": "ADDRESS", "disable_oauth": true, "client_email": "", "private_key": "",
     "private_key_id": ""}"#;
@@ -87,8 +88,7 @@ impl Server {
 
         let (status, body) = self.execute(words[0], words[1], body);
         let length = body.len() + usize::from(reset.is_some());
-        let head =
-            format!("HTTP/1.1 {status} \r\netag: 1\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n");
+        let head = format!("HTTP/1.1 {status} \r\n{HEADERS}content-length: {length}\r\n\r\n");
         if reset != Some(Reset::AfterEffect) {
             connection.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
         }

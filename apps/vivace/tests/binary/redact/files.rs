@@ -114,6 +114,14 @@ async fn a_segment_that_a_consumer_needs_is_kept_and_named() {
     while files_with(&data.path().join("log"), "metrics-generator").is_empty() {
         process.wait_a_moment().await;
     }
+
+    // Only the generator's consumer group remains, which never commits.
+    drop(process);
+    let checkpoints = data.path().join("store/metrics-generator");
+    if checkpoints.exists() {
+        fs::remove_dir_all(checkpoints).unwrap();
+    }
+    let process = Running::start(&mut patient(data.path())).await;
     send(&process, &[span(SECRET, 1, 1, 0)]).await;
 
     for _ in 0..2 {
