@@ -21,7 +21,7 @@ impl World {
         }
     }
 
-    async fn files(&self) -> Vec<object_store::path::Path> {
+    pub(super) async fn files(&self) -> Vec<object_store::path::Path> {
         self.store.list(None).map_ok(|file| file.location).try_collect().await.unwrap()
     }
 }

@@ -1,6 +1,5 @@
 //! Checkpoints that release 0.7 stored under a name with the parameters of the receiver's URL.
 
-use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 
@@ -8,12 +7,6 @@ use super::*;
 
 const URL: &str = "http://receiver/write?p=hunter2";
 const OLD_NAME: &str = "receiver-write-p-hunter2";
-
-impl World {
-    async fn files(&self) -> Vec<Path> {
-        self.store.inner().list(None).map_ok(|file| file.location).try_collect().await.unwrap()
-    }
-}
 
 /// Two slots that have run for a while under the old name, and now have the URL of that name.
 async fn before_the_upgrade(seed: u64) -> World {
