@@ -144,7 +144,7 @@ mod tests {
         for text in [
             "must be http://host:port. Is it?",
             "https://a/@keys http://a:80/b@c http://[::1]:80/@a",
-            "docs/alerts.md#lost, GET /users/:id?",
+            "help/alerts#lost, GET /users/:id?",
             r#"{"at":"12:00:00","caller":"ann@example.com"}"#,
         ] {
             assert_eq!(without_url_secrets(text), text);
