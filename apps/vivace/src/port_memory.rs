@@ -87,7 +87,9 @@ impl BufferMemory for PortMemory {
             let budget = self.governor.shares().budget();
             let others = self.governor.total() - permit.bytes();
             let unused = (budget - budget / UNBORROWED_ONE_IN).saturating_sub(others);
-            permit.force_resize(bytes.min(unused.max(self.certain)));
+            // Only `repayment` takes borrowed memory back.
+            let most = unused.max(permit.bytes()).max(self.certain);
+            permit.force_resize(bytes.min(most));
             return permit.bytes();
         }
 

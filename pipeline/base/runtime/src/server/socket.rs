@@ -29,6 +29,8 @@ pub(super) struct Socket {
     buffers: Buffers,
     /// Whether hyper's read buffer may grow beyond what a request's head or a frame needs.
     reads_much: bool,
+    /// Whether the last read has filled the buffer of HTTP/2, so that other tasks go first.
+    must_yield: bool,
     /// Called if the first bytes are a TLS handshake. None after the first read.
     on_unexpected_tls: Option<Box<dyn FnOnce() + Send>>,
     /// What is not yet written of the refusal of a head. None if there is no refusal.
@@ -43,7 +45,15 @@ impl Socket {
         on_unexpected_tls: Box<dyn FnOnce() + Send>,
     ) -> Self {
         let reads_much = place.is_among_first;
-        Self { stream, place, buffers, reads_much, on_unexpected_tls: Some(on_unexpected_tls), refusal: None }
+        Self {
+            stream,
+            place,
+            buffers,
+            reads_much,
+            must_yield: false,
+            on_unexpected_tls: Some(on_unexpected_tls),
+            refusal: None,
+        }
     }
 
     /// Hyper doubles the buffer of HTTP/1 whenever a read fills it, and keeps it while the connection is idle.
@@ -80,6 +90,12 @@ impl AsyncRead for Socket {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
+        // HTTP/2 reads all that has arrived before any route can reserve memory for it. So routes get a turn first.
+        if std::mem::take(&mut this.must_yield) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+
         let offered = buffer.remaining();
         let before = buffer.filled().len();
         let polled = if offered <= this.read_bytes_max() {
@@ -100,6 +116,7 @@ impl AsyncRead for Socket {
         };
         if !received.is_empty() {
             this.place.activity.received(received);
+            this.must_yield = !this.reads_much && this.buffers.is_http2 && received.len() == offered;
             if let Some(report) = this.on_unexpected_tls.take() {
                 buffers.is_http2 = this.place.activity.is_http2();
                 if received.starts_with(&TLS_HANDSHAKE) {
