@@ -19,7 +19,7 @@ const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(super) const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
 /// A request has stalled if nothing of it has arrived for this long. That allows for a few lost packets.
 const STALL: Duration = Duration::from_secs(2);
-/// A write above this size has data of a response, and not only control frames of HTTP/2.
+/// A read or write above this size has data of a request or response, and not only control frames of HTTP/2.
 const CONTROL_BYTES_MAX: usize = 256;
 
 /// Timeouts of a client.
@@ -160,6 +160,10 @@ impl Activity {
     /// Records received data.
     pub(super) fn received(&self, bytes: &[u8]) {
         let mut state = self.state.lock();
+        // A route sees nothing of a frame until it is complete.
+        if bytes.len() > CONTROL_BYTES_MAX {
+            state.used = Instant::now();
+        }
         if state.requests > 0 || bytes.is_empty() {
             return;
         }
