@@ -117,6 +117,20 @@ test("a browser without storage can still sign in", async ({ page, start }) => {
   await expect(page.locator("main")).toContainText("shop-api");
 });
 
+test("a link that is long enough for a fragment opens after the sign-in, in all tabs", async ({ page, start }) => {
+  const { server, shop } = await twoTenants(start);
+  const link = `${server.url}/search#?${new URLSearchParams({ q: `{ name != "${"/".repeat(10_000)}" }` })}`;
+  const tab = await page.context().newPage();
+  for (const opened of [page, tab]) {
+    await opened.goto(link);
+    await expectForm(opened);
+  }
+
+  await enter(page, shop);
+
+  for (const opened of [page, tab]) await expect(opened.locator("main")).toContainText("shop-api");
+});
+
 test("a file that was opened before the first sign-in is shown after it", async ({ page, open }) => {
   const { server, secret } = await open();
   await page.goto(server.url);

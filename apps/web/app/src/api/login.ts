@@ -69,6 +69,8 @@ function keepForProxy(authorization: string | undefined): void {
 function restart(link: string): void {
   closeStorage();
   location.replace(link);
+  // A long address is in the fragment, and the way to a fragment of this page loads nothing.
+  if (location.hash && location.href === link) location.reload();
 }
 
 /** Unless another tab has only renewed the login, what this one shows is no longer its user's. Nor is its URL. */
