@@ -10,6 +10,8 @@ ONE = {"standalone": {"enabled": True}}
 RETENTION = "VIVACE_COMPACTOR_RETENTION"
 LONG = {"retention": {"keep": "90d"}}
 BACKUPS = "s3://backups/vivace"
+BUCKET = {"name": "VIVACE_STORAGE_URL", "value": "s3://traces"}
+SETTINGS = [{"configMapRef": {"name": "settings"}}]
 TENANTS = {"multitenancyEnabled": True, "access.tenantHeaderTrusted": True}
 
 
@@ -35,6 +37,7 @@ TENANTS = {"multitenancyEnabled": True, "access.tenantHeaderTrusted": True}
         (APART, {"retention": "90d", f"config.{RETENTION}": ""}, "Remove one"),
         (APART, {"retention": "90d", "compactor.extraEnv": [{"name": RETENTION, "value": "1d"}]}, "Remove one"),
         (ONE, {"retention": "90d", f"standalone.config.{RETENTION}": "1d"}, "Remove one"),
+        (ONE, {"compactor.extraEnvFrom": SETTINGS}, "standalone.extraEnvFrom"),
         (APART, {f"standalone.config.{RETENTION}": "90d"}, "in config"),
         (APART, {f"ingester.config.{RETENTION}_ERRORS": "90d"}, "in config"),
         (APART, {"overrides.defaults": LONG, "externalRuntimeConfigName": "own"}, "Move it there"),
@@ -65,12 +68,19 @@ def test_the_first_of_these_values_is_refused(mode: Values, changes: Values, rem
         (APART, {"retention": "90d", f"config.{RETENTION}": "90d"}),
         (APART, {f"compactor.config.{RETENTION}": "90d", f"distributor.config.{RETENTION}": "90d"}),
         (ONE, {f"ingester.config.{RETENTION}": "90d"}),
+        (ONE, {"compactor.extraEnvFrom": SETTINGS, "standalone.extraEnvFrom": SETTINGS}),
+        (ONE, {"ingester.extraEnv": [BUCKET, {"name": "TZ", "value": "UTC"}], "storage.url": "s3://traces"}),
         (APART, {"per_tenant_overrides": {"single-tenant": LONG, "shop": {"shard_size": 2}}}),
         (APART, {"per_tenant_overrides": {"shop": LONG}, **TENANTS}),
     ],
 )
 def test_what_costs_no_data_is_accepted(mode: Values, changes: Values) -> None:
     assert ("ConfigMap", "overrides") in render(having(mode, changes))
+
+
+def test_the_bucket_of_a_stage_without_pods_is_refused() -> None:
+    said = refusal(ONE | {"ingester": {"extraEnv": [BUCKET]}})
+    assert "ingester.extraEnv.VIVACE_STORAGE_URL would be ignored" in said and "standalone.extraEnv" in said
 
 
 def test_the_retention_of_the_single_binary_chart_is_refused() -> None:

@@ -5,7 +5,7 @@ or lack their encryption. These are refused, also in an upgrade. _idle.tpl has t
 
 {{- /* All of them, as a YAML list. */}}
 {{- define "vivace.ignoredDataProblems" -}}
-{{- range list "ignoredBackups" "ignoredStorage" "replacedValues" "ignoredRetentions" "ignoredOldRetentions" }}
+{{- range list "ignoredBackups" "ignoredStorage" "replacedValues" "ignoredVariables" "ignoredRetentions" "ignoredOldRetentions" }}
 {{- range $key, $why := include (print "vivace." .) $ | fromYaml }}
 - {{ printf "%s would be ignored, %s." $key $why | toJson }}
 {{- end }}
@@ -91,6 +91,31 @@ kafka.tls: and spans would reach Kafka unencrypted. Set kafka.securityProtocol t
 {{- end }}
 {{- if $isReplaced }}
 {{ $key }}: because {{ $variable }} has another value in config, secretConfig or extraEnv. Remove one of them
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The one pod gets the `config` of its stages, but not their `extraEnv` and `extraEnvFrom`. */}}
+{{- define "vivace.ignoredVariables" -}}
+{{- if .Values.standalone.enabled }}
+{{- $pod := include "vivace.component" (list . "standalone") | fromYaml }}
+{{- $variables := include "vivace.variablesOf" (list . "standalone") | fromYaml }}
+{{- range $pod.runs }}
+{{- $section := (include "vivace.component" (list $ .) | fromYaml).values }}
+{{- $own := get $.Values $section }}
+{{- range $own.extraEnv }}
+{{- $isAboutData := regexMatch "^(AWS|AZURE|GOOGLE|VIVACE_(ACCESS|DATA|DISK|KAFKA|MULTITENANCY|OVERRIDES|STORAGE|TLS|TOPICS))_" .name }}
+{{- if and $isAboutData (ne (toJson (.valueFrom | default .value)) (toJson (get $variables .name))) }}
+{{ $section }}.extraEnv.{{ .name }}: because the stage has no pods of its own. Set it in standalone.extraEnv
+{{- end }}
+{{- end }}
+{{- $missing := $own.extraEnvFrom | default list }}
+{{- range concat $pod.extraEnvFrom ($.Values.global.extraEnvFrom | default list) }}
+{{- $missing = without $missing . }}
+{{- end }}
+{{- if $missing }}
+{{ $section }}.extraEnvFrom: and so would a retention or a bucket in it. Set it in standalone.extraEnvFrom
 {{- end }}
 {{- end }}
 {{- end }}
