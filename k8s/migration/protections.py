@@ -3,9 +3,10 @@
 import re
 
 from migration.files import find
-from migration.move import Move, seconds
+from migration.move import Move
 from migration.old import PROFILES, TABLE, Fate, Leaf, with_parts
 from migration.sources import DISTRIBUTED, IGNORED, SINGLE_BINARY_STORAGE
+from migration.tenants import LIMITS
 
 CODE_UNPROTECTED = 3
 PROTECTS = re.compile("|".join(TABLE["protects"]), re.IGNORECASE)
@@ -14,6 +15,7 @@ RETENTION = re.compile("|".join(TABLE["retains"]), re.IGNORECASE)
 NO_RETENTION = re.compile("|".join(TABLE["retainsNoTraces"]), re.IGNORECASE)
 # In a list, or in a text such as a ConfigMap of extraObjects.
 INNER_RETENTION = re.compile(r"(?<!compacted.)block.retention")
+HOURS_OR_MORE = re.compile(r"\b[1-9][\d.]*[hdwy](?![a-z])")
 
 
 def mark(move: Move) -> None:
@@ -34,8 +36,14 @@ def possible_retentions(move: Move) -> list[Leaf]:
 def may_be_retention(leaf: Leaf) -> bool:
     key = words(leaf)
     is_named = RETENTION.search(key) and not NO_RETENTION.search(key)
-    is_misspelled = key.startswith("compaction.") and "window" not in key and seconds(leaf.value)
-    return bool(is_named or is_misspelled or INNER_RETENTION.search(str(leaf.value)))
+    # A later Tempo may give a tenant's retention any name.
+    is_unknown_period = is_unknown_limit(leaf) and HOURS_OR_MORE.search(str(leaf.value))
+    return bool(is_named or is_unknown_period or INNER_RETENTION.search(str(leaf.value)))
+
+
+def is_unknown_limit(leaf: Leaf) -> bool:
+    key = leaf.key[2:]
+    return leaf.key[0] in ("limits", PROFILES) and not any(key[: len(known)] == known for known in LIMITS)
 
 
 def mark_retentions(move: Move, leaves: list[Leaf]) -> None:
