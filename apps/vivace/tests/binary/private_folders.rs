@@ -115,6 +115,24 @@ async fn a_volume_whose_mode_cannot_be_changed_does_not_stop_the_start() {
     assert_eq!([mode(&store), mode(&volume.join("log"))], ["700", "700"]);
 }
 
+/// For any user but root, this shows a command of the server's own user.
+#[tokio::test]
+async fn the_server_can_read_what_a_command_of_root_has_written() {
+    let root = tempfile::tempdir().unwrap();
+    let data = root.path().join("data");
+    let (mut server, user) = without_privileges(&root, &data);
+    create(&data, 0o755);
+    chown(&data, Some(user), None).unwrap();
+    Running::start(&mut server).await.stop().await;
+
+    let output = with_usual_umask(&data).args(["layout", "by-id"]).output().unwrap();
+
+    assert!(output.status.success(), "{output:?}");
+    let file = data.join("store/ledger/layout.json").metadata().unwrap();
+    assert!(file.uid() == user || file.mode() & 0o004 != 0, "{file:?}");
+    assert_eq!(mode(&data), "700");
+}
+
 #[test]
 fn the_error_of_an_unwritable_data_folder_names_the_user_and_a_remedy() {
     let root = tempfile::tempdir().unwrap();

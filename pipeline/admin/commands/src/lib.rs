@@ -86,6 +86,7 @@ pub enum Command {
 pub async fn run(command: Command, settings: &CommandSettings) -> Result<ExitCode> {
     // A backup has its own rules for its folder, and the other three change nothing by default.
     if !matches!(command, Command::Backup(_) | Command::Audit(_) | Command::Blocks(_) | Command::Retention(_))
+        && !private_folders::is_root_in_foreign_folder(&settings.locations)
     {
         make_folders_private(&settings.locations);
     }

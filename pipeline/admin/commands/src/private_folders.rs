@@ -45,8 +45,8 @@ const CACHE_NAME_LENGTH: usize = 32;
 /// Whether a file or folder with this name is one of Vivace's.
 type IsOwn = fn(&str) -> bool;
 
-/// Closes the folders that exist, and all that this process creates from now on.
-pub fn make_folders_private(locations: &Locations) {
+/// The folders of the settings that exist.
+fn folders_of(locations: &Locations) -> Vec<(PathBuf, IsOwn)> {
     let mut folders: Vec<(PathBuf, IsOwn)> = vec![
         (locations.data_dir.clone(), |name| DATA_ENTRIES.contains(&name)),
         (locations.cache_folder.clone(), is_cache_entry),
@@ -58,7 +58,18 @@ pub fn make_folders_private(locations: &Locations) {
         folders.push((store.into(), |name| STORE_ENTRIES.contains(&name)));
     }
     folders.retain(|(folder, _)| folder.is_dir());
+    folders
+}
 
+/// Whether root works in the folders of another user, whose server could not read the files that are private to root.
+pub(crate) fn is_root_in_foreign_folder(locations: &Locations) -> bool {
+    let is_foreign = |folder: &Path| folder.metadata().is_ok_and(|metadata| metadata.uid() != 0);
+    geteuid().is_root() && folders_of(locations).iter().any(|(folder, _)| is_foreign(folder))
+}
+
+/// Closes the folders that exist, and all that this process creates from now on.
+pub fn make_folders_private(locations: &Locations) {
+    let folders = folders_of(locations);
     let previous = umask((GROUP | OTHERS).into()).as_raw_mode();
     let modes = folders.iter().filter_map(|(folder, _)| folder.metadata().ok()).map(|folder| folder.mode());
     let sharing = modes.fold(0, |sharing, mode| sharing | (mode & SET_GROUP_ID));
