@@ -77,8 +77,8 @@ def tenant_header(move: Move) -> None:
 
 def pairs(move: Move, leaves: list[Leaf], name: str) -> None:
     for leaf in leaves:
-        if "," in str(leaf.value):
-            move.manual([leaf], f"a value in remoteWrite.{name} cannot have a comma")
+        if re.search(r"[,\n]", str(leaf.value)):
+            move.manual([leaf], f"a value in remoteWrite.{name} cannot have a comma or a line break")
         elif name == "externalLabels" and not LABEL.fullmatch(str(leaf.key[-1])):
             move.manual([leaf], f"a name in remoteWrite.{name} has letters, digits and underscores, and no digit first")
         else:
