@@ -4,16 +4,16 @@
 //! Guarantee: an offset is lost only if the leader has failed twice in the same way to return its batch.
 //!
 //! The checksum of a batch leaves out its offset and its length. If those are damaged, the leader returns another batch,
-//! or none. A broker whose tiered storage is slow returns none, too. So a missing batch is lost only if the leader
-//! returns its neighbours.
+//! or none. A broker whose tiered storage is slow or down returns none, too. So a missing batch is lost only if the
+//! topic is on the broker's own disk, and the leader returns its neighbours.
 
 use std::sync::Arc;
 
 use tracing::error;
 use vivace_model::{Clock, Offset, OffsetRange, Partition, SystemClock, UnixNanos};
 
-use super::Shared;
 use super::single_fetch::{self, BatchState};
+use super::{Shared, topic_settings, topics};
 use crate::LogError;
 
 /// Maximum number of offsets of one batch. librdkafka's default limit is 10,000 records.
@@ -63,8 +63,27 @@ pub(super) async fn examine(
     offset: Offset,
 ) -> Result<Finding, LogError> {
     let watermarks = shared.watermarks(&topic, partition).await?;
-    let fetch = |offset| single_fetch::fetch(&shared, &topic, partition, offset, watermarks.end);
+    let fetch = |offset| batch_state(&shared, &topic, partition, offset, watermarks.end);
     Examination { fetch, watermarks, offset }.run(previous).await
+}
+
+/// Fails if a batch is missing that may come back.
+async fn batch_state(
+    shared: &Arc<Shared>,
+    topic: &str,
+    partition: Partition,
+    offset: Offset,
+    end: Offset,
+) -> Result<BatchState, LogError> {
+    let state = single_fetch::fetch(shared, topic, partition, offset, end).await?;
+    if state == BatchState::Missing && topic_settings::may_be_tiered(&topics::settings(shared, topic).await?)
+    {
+        return Err(LogError::Unavailable {
+            action: format!("failed to read {topic}/{partition} at {offset}"),
+            source: "the broker does not return the batch; check its tiered storage".into(),
+        });
+    }
+    Ok(state)
 }
 
 struct Examination<F> {

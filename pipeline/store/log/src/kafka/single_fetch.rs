@@ -186,9 +186,10 @@ impl ClientContext for FetchContext {
     fn stats(&self, statistics: Statistics) {
         let offset = self.offset.0.cast_signed();
         let mut partitions = statistics.topics.values().flat_map(|topic| topic.partitions.values());
-        // An answer with an error has no high watermark, and aborted records move the next offset.
+        // An answer with an error has no stable offset, and aborted records move the next offset. A new leader may
+        // hold records back until it knows the end of their transaction.
         let is_stuck =
-            partitions.any(|partition| partition.hi_offset > offset && partition.next_offset <= offset);
+            partitions.any(|partition| partition.ls_offset > offset && partition.next_offset <= offset);
         let fetches: i64 = statistics.brokers.values().filter_map(|broker| broker.req.get("Fetch")).sum();
 
         let mut observed = self.observed.lock();

@@ -104,6 +104,12 @@ pub(super) fn weaknesses(spec: &TopicSpec, replicas: usize, brokers: usize, foun
     all
 }
 
+/// Whether batches may be elsewhere than on the broker's disk. Only Apache Kafka says that they are not.
+pub(super) fn may_be_tiered(found: &Found) -> bool {
+    let is = |setting: &str, value: &str| found.get(setting).is_some_and(|found| found == value);
+    !is("remote.storage.enable", "false") || is("confluent.tier.enable", "true")
+}
+
 /// How many replicas must be in sync for an append.
 pub(super) fn in_sync_min(found: &Found) -> usize {
     found.get(IN_SYNC).and_then(|found| found.parse().ok()).unwrap_or(1)
@@ -147,6 +153,16 @@ mod tests {
         let best = choices(&KafkaConfig::default(), &spec(None), 3).remove(0);
         let all = best.iter().map(|(name, value)| (*name, value.as_str())).chain(changes.iter().copied());
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
+    #[test]
+    fn a_topic_may_be_tiered_unless_the_broker_denies_it() {
+        let local = ("remote.storage.enable", "false");
+        assert!(!may_be_tiered(&created(&[local])));
+
+        assert!(may_be_tiered(&created(&[])));
+        assert!(may_be_tiered(&created(&[("remote.storage.enable", "true")])));
+        assert!(may_be_tiered(&created(&[local, ("confluent.tier.enable", "true")])));
     }
 
     #[test]
