@@ -6,6 +6,7 @@ mod backing_up;
 mod backlog;
 mod host;
 mod moving;
+mod pending;
 mod redacting;
 mod remnants;
 mod restoring;

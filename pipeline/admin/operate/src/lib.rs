@@ -20,6 +20,7 @@ pub mod installation;
 mod layouts;
 mod listing;
 mod log_purge;
+mod quotes;
 mod readmit;
 mod redact;
 pub mod repair;

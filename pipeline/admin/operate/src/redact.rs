@@ -10,6 +10,7 @@ mod full_traces;
 pub(crate) mod journal;
 mod kept;
 mod locate;
+mod quoted;
 mod rejected;
 mod rewrite;
 mod search;

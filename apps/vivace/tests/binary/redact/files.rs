@@ -6,9 +6,11 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::{Value, json};
+
 use super::exact::{SECRET, of_service, patient, search, send, span};
 use super::run;
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
@@ -136,6 +138,64 @@ async fn a_segment_that_a_consumer_needs_is_kept_and_named() {
     }
 }
 
+async fn post(process: &Running, path: &str, body: &Value) {
+    let url = format!("http://{}{path}", process.ports()["http"].address);
+    http().post(url).json(body).send().await.unwrap().error_for_status().unwrap();
+}
+
+#[tokio::test]
+async fn views_and_mutes_that_quote_the_text_are_named_until_they_are_gone() {
+    let data = tempfile::tempdir().unwrap();
+    let mut process = Running::start(&mut patient(data.path())).await;
+    send(&process, &[span(SECRET, 1, 1, 0), span("shop", 1, 2, 1), span("shop", 2, 1, 0)]).await;
+    for (name, service) in [("Ticket", SECRET), ("All work", "shop")] {
+        let url = format!("search?q=%7Bresource.service.name%3D%22{service}%22%7D");
+        post(&process, "/api/save", &json!({"name": name, "url": url})).await;
+    }
+    let mute =
+        json!({"action": "mute", "service": "shop", "duration": "4h", "comment": format!("for {SECRET}")});
+    post(&process, "/api/answer", &mute).await;
+    process.stop().await;
+
+    let store = data.path().join("store");
+    let view = files_with(&store.join("saved"), SECRET).remove(0);
+    for _ in 0..2 {
+        let (code, printed) = redact(&mut vivace(data.path()));
+        assert_eq!((code, printed.matches("it quotes a value").count()), (Some(3), 2), "{printed}");
+        assert!(printed.contains(view.file_name().unwrap().to_str().unwrap()), "{printed}");
+        assert!(printed.contains("watch/single-tenant/answers in the store"), "{printed}");
+    }
+
+    fs::remove_file(view).unwrap();
+    fs::remove_dir_all(store.join("watch/single-tenant/answers")).unwrap();
+    assert_redacted(data.path());
+    assert!(!data.path().join("redaction.json").exists());
+}
+
+#[tokio::test]
+async fn a_finished_redaction_leaves_later_span_metrics_alone() {
+    let data = tempfile::tempdir().unwrap();
+    let checkpoints = data.path().join("store/metrics-generator/0");
+    let store_snapshot = || {
+        fs::create_dir_all(&checkpoints).unwrap();
+        fs::write(checkpoints.join("snapshot-1.json.zst"), "labels").unwrap();
+    };
+    let mut process = Running::start(&mut patient(data.path())).await;
+    send(&process, &[span(SECRET, 1, 1, 0)]).await;
+    process.stop().await;
+
+    store_snapshot();
+    for _ in 0..2 {
+        let (code, printed) = redact(&mut vivace(data.path()));
+        assert_eq!((code, printed.contains("its snapshots have")), (Some(3), true), "{printed}");
+    }
+    fs::remove_dir_all(&checkpoints).unwrap();
+    assert_redacted(data.path());
+
+    store_snapshot();
+    assert_redacted(data.path());
+}
+
 #[tokio::test]
 async fn of_the_files_of_a_crash_a_partial_one_is_deleted_and_a_complete_one_is_named() {
     let data = tempfile::tempdir().unwrap();
@@ -147,6 +207,10 @@ async fn of_the_files_of_a_crash_a_partial_one_is_deleted_and_a_complete_one_is_
     let orphan = block.with_file_name("00000000-0000-7000-8000-000000000000.parquet");
     fs::copy(&block, &orphan).unwrap();
     fs::copy(&block, block.with_extension("parquet#1")).unwrap();
+    for folder in ["saved", "watch", "metrics-generator"].map(|name| data.path().join("store").join(name)) {
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("half#1"), SECRET).unwrap();
+    }
 
     let (code, printed) = redact(&mut vivace(data.path()));
     assert_eq!((code, files_with(data.path(), SECRET)), (Some(3), vec![orphan.clone()]), "{printed}");

@@ -55,14 +55,14 @@ pub(super) fn left_by_move(settings: &CommandSettings) -> Option<PathBuf> {
     folders.map(|moved| settings.locations.folder_of(moved)).find(|folder| folder.exists())
 }
 
-/// Deletes the halves of blocks and digests that a killed process has left in a store that is a folder. Nothing can read
-/// them, and an upload that loses its file is repeated.
+/// Deletes the halves of files with values of spans that a killed process has left in a store that is a folder. Nothing
+/// can read them, and an upload that loses its file is repeated.
 pub(super) fn delete_partial_files(settings: &CommandSettings, written_before: UnixNanos) -> Result<()> {
     if !vivace_storage::is_local(&settings.locations.storage_url) {
         return Ok(());
     }
     let store = PathBuf::from(settings.locations.store_name()?);
-    for folder in ["blocks", "digests"].map(|name| store.join(name)) {
+    for folder in ["blocks", "digests", "saved", "watch", "metrics-generator"].map(|name| store.join(name)) {
         delete_partial_below(&folder, written_before).with_context(|| {
             format!("the traces are removed, but {} was not cleaned up", folder.display())
         })?;

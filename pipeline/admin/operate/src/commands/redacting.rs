@@ -8,10 +8,12 @@ use vivace_model::{TenantId, causes};
 
 use super::backlog::Backlog;
 use super::host::{HostResult, RedactHost, pairing};
+use super::pending::Pending;
 use super::remnants::{Purge, Remnant};
 use crate::admin_error::{AdminError, Result};
 use crate::backup::{LogSource, Unfinished};
 use crate::installation::{Conflict, Site};
+use crate::quotes::Quote;
 use crate::{Redaction, Redactor, Target};
 
 /// Which traces to remove, and where.
@@ -92,6 +94,7 @@ impl RedactRequest<'_> {
         }
 
         let found = self.find(host, stored.is_ok()).await?;
+        let pending = Box::pin(self.note_pending(&found)).await?;
         let done = self.redactor.remove(&found, reason).await?;
         let waited = wait_for_readers(&done).await?;
         self.redactor.delete_replaced(&done).await?;
@@ -99,10 +102,30 @@ impl RedactRequest<'_> {
         // The log goes last: until now, a replay could have been needed to repair a block.
         let remnants = match stored {
             Ok(()) if self.site.is_on_kafka => Ok(Vec::new()),
-            Ok(()) => Box::pin(Purge { host, site: self.site, redactor: &self.redactor }.run(&done)).await,
+            Ok(()) => {
+                Box::pin(Purge { host, site: self.site, redactor: &self.redactor }.run(&done, pending)).await
+            }
             Err(error) => Err(error),
         };
         Ok(RedactOutcome { done, waited, remnants })
+    }
+
+    /// Adds what a single server derives from the traces to the pending work, while their spans can still be read.
+    async fn note_pending(&self, found: &Redaction) -> Result<Pending> {
+        let Site { folder, bucket, is_on_kafka, .. } = self.site;
+        if *is_on_kafka {
+            return Ok(Pending::default());
+        }
+
+        let mut pending = Pending::read(folder).await?;
+        let is_again = matches!(self.target, Target::Journal) && !found.targets().is_empty();
+        if found.traces() > 0 || found.interrupted > 0 || is_again {
+            let quotes = Quote::read_all(&*bucket.store).await?;
+            pending.quotes.extend(self.redactor.quoting(found, &quotes).await?);
+            pending.has_series = true;
+            pending.write(folder).await?;
+        }
+        Ok(pending)
     }
 
     /// Finds the traces, also among the rejected records of an embedded log that belongs to the bucket.

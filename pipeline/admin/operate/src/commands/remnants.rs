@@ -20,11 +20,13 @@ use vivace_storage::redactions::RedactedTraces;
 
 use super::backlog::Backlog;
 use super::host::RedactHost;
+use super::pending::{PENDING_FILE, Pending};
 use crate::admin_error::Result;
 use crate::audit::orphans::unlisted_files;
 use crate::backup::sizes;
 use crate::installation::Site;
 use crate::log_purge::has_any;
+use crate::quotes::Quote;
 use crate::redact::journal;
 use crate::{LogPurge, Redaction, Redactor};
 
@@ -46,6 +48,8 @@ pub enum Remnant {
     Snapshots(Path),
     /// A block in the store that no ledger lists.
     Orphan(Path),
+    /// A saved view, or a folder of answers or incidents, that quotes a value which only redacted spans had.
+    Quote(Path),
 }
 
 impl fmt::Display for Remnant {
@@ -77,6 +81,17 @@ impl fmt::Display for Remnant {
                 "{path} in the store: no ledger lists this block. If a crash has left it, the compactor deletes it \
                  after VIVACE_COMPACTOR_ORPHAN_AGE_MIN"
             ),
+            Self::Quote(place) => {
+                let remedy = match place.extension() {
+                    Some("json") => "Delete this saved view or alert rule",
+                    _ => "Wait until it expires, or delete the folder while the server is stopped",
+                };
+                write!(
+                    f,
+                    "{place} in the store: it quotes a value that only redacted spans had. {remedy}. If the value \
+                     may stay, delete {PENDING_FILE} in the data folder once no other file is named"
+                )
+            }
         }
     }
 }
@@ -90,7 +105,7 @@ pub(super) struct Purge<'a, H> {
 
 impl<H: RedactHost> Purge<'_, H> {
     /// Deletes what it may, and returns what remains.
-    pub(super) async fn run(self, done: &Redaction) -> Result<Vec<Remnant>> {
+    pub(super) async fn run(self, done: &Redaction, pending: Pending) -> Result<Vec<Remnant>> {
         // A repeated command no longer finds the traces whose remnants it is to check.
         let redacted = journal::read_all(&self.site.bucket).await?;
         let topics = self.host.topics();
@@ -98,6 +113,7 @@ impl<H: RedactHost> Purge<'_, H> {
         // Even without a match, the log may have spans that blocks have lost to the retention.
         let segments = self.purge_log(done.targets()).await?;
         let segments = self.having(&topics.spans, segments, |record| has_any(record, &redacted)).await?;
+        let has_segments = !segments.is_empty();
         let mut remnants: Vec<_> = segments.into_iter().map(Remnant::Segment).collect();
 
         let may_match =
@@ -107,8 +123,25 @@ impl<H: RedactHost> Purge<'_, H> {
         remnants.extend(rejected.into_iter().map(|segment| Remnant::Rejected(segment.path)));
 
         if !redacted.is_empty() {
-            remnants.extend(self.reset_series().await?.into_iter().map(Remnant::Snapshots));
             remnants.extend(self.orphans(&redacted).await?.into_iter().map(Remnant::Orphan));
+        }
+
+        let mut remaining = Pending::default();
+        if pending.has_series || done.traces() > 0 {
+            let snapshots = self.reset_series().await?;
+            // The metrics-generator may yet count the spans of a segment.
+            remaining.has_series = has_segments || !snapshots.is_empty();
+            remnants.extend(snapshots.into_iter().map(Remnant::Snapshots));
+        }
+        if !pending.quotes.is_empty() {
+            let mut quotes = Quote::read_all(&*self.site.bucket.store).await?;
+            quotes.retain(|quote| pending.quotes.contains(&quote.checksum()));
+            remaining.quotes = quotes.iter().map(Quote::checksum).collect();
+            let places: BTreeSet<_> = quotes.into_iter().map(|quote| quote.place).collect();
+            remnants.extend(places.into_iter().map(Remnant::Quote));
+        }
+        if remaining != pending {
+            remaining.write(&self.site.folder).await?;
         }
         Ok(remnants)
     }

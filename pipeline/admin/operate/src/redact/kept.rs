@@ -88,7 +88,7 @@ impl Redactor {
         Locator::new(traces).affected(&self.reader, &live_blocks(&self.bucket.states(None).await?)).await
     }
 
-    async fn read_copy(&self, copy: &SavedFile, id: TraceId) -> Result<TracesData, OperateError> {
+    pub(super) async fn read_copy(&self, copy: &SavedFile, id: TraceId) -> Result<TracesData, OperateError> {
         let spans = match trace_file::read_spans(&*self.bucket.store, copy).await {
             Err(SavedError::Damaged { .. }) => None,
             otlp => TracesData::decode(otlp?).ok(),
