@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use arrow::datatypes::Field;
 use vivace_block::{BlockError, BlockReader, BlockScan};
 use vivace_compaction::KeepTraces;
@@ -17,7 +18,7 @@ use vivace_model::scan::{Projection, TimeRange, TraceRuns, ran_during};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use vivace_model::{BlockId, UnixNanos};
 use vivace_spans::slices::Size;
-use vivace_spans::{assemble, trace_extents};
+use vivace_spans::{assemble, trace_extents, with_all_rows};
 
 use crate::retention::{RetentionFilter, end_of};
 
@@ -38,7 +39,7 @@ struct FragmentRows {
 struct FragmentGroup {
     scan: BlockScan,
     number: usize,
-    /// Decoded bytes of an average row: in the columns that classes need, and at most in a compaction.
+    /// Upper bounds of an average row's decoded bytes: in the columns that classes need, and in a compaction.
     classified_row_bytes: usize,
     rewritten_row_bytes: usize,
 }
@@ -182,19 +183,24 @@ impl<'a> SplitTraces<'a> {
         let mut batch_size = Size::default();
         for trace in fragments.chunk_by(same_trace) {
             let size = self.size_of(trace, |group| group.classified_row_bytes);
-            if exceeds(size) {
+            if size.rows > size_max.rows {
                 times.insert(trace[0].trace, Duration::MAX);
+            } else if size.bytes > size_max.bytes {
+                match self.read_in_parts(trace, size_max.bytes).await? {
+                    Some(parts) => times.extend(self.times_of(parts).await?),
+                    None => times.extend([(trace[0].trace, Duration::MAX)]),
+                }
             } else if trace.len() > 1 || exceeds(self.size_of(trace, |group| group.rewritten_row_bytes)) {
                 batch_size += size;
                 if exceeds(batch_size) {
-                    times.extend(self.times_of(&std::mem::take(&mut batch)).await?);
+                    times.extend(self.times_of(self.read(&std::mem::take(&mut batch)).await?).await?);
                     batch_size = size;
                 }
                 batch.extend(trace);
             }
         }
         if !batch.is_empty() {
-            times.extend(self.times_of(&batch).await?);
+            times.extend(self.times_of(self.read(&batch).await?).await?);
         }
         Ok(times)
     }
@@ -208,23 +214,55 @@ impl<'a> SplitTraces<'a> {
         size
     }
 
-    /// Reads fragments that are sorted by trace, and joins them.
-    async fn times_of(&self, fragments: &[&FragmentRows]) -> Result<Vec<([u8; 16], Duration)>, BlockError> {
+    /// Reads what classes need of fragments that are sorted by trace.
+    async fn read(&self, fragments: &[&FragmentRows]) -> Result<Vec<RecordBatch>, BlockError> {
         let mut reads: BTreeMap<u32, Vec<Range<usize>>> = BTreeMap::new();
         for FragmentRows { group, rows, .. } in fragments {
             reads.entry(*group).or_default().push(rows.start as usize..rows.end as usize);
         }
-        let retention = self.filter.retention.clone();
-        let (columns, mut batches) = (retention.columns(), Vec::new());
+
+        let columns = self.filter.retention.columns();
+        let mut batches = Vec::new();
         for (group, rows) in reads {
             let FragmentGroup { scan, number, .. } = &self.groups[group as usize];
-            let batch = scan.columns(*number, &columns, Some(&rows)).await?;
-            batches.push((0..batch.num_rows(), batch));
+            batches.push(scan.columns(*number, &columns, Some(&rows)).await?);
         }
+        Ok(batches)
+    }
+
+    /// The same for a trace that may exceed `bytes_max`; none if it does. Most do not, as the bound counts whole lists,
+    /// and a read leaves out the attributes of events and the large values that no class needs.
+    async fn read_in_parts(
+        &self,
+        trace: &[FragmentRows],
+        bytes_max: usize,
+    ) -> Result<Option<Vec<RecordBatch>>, BlockError> {
+        let mut parts = Vec::new();
+        let mut bytes = 0;
+
+        for fragment in trace {
+            let row_bytes = self.groups[fragment.group as usize].classified_row_bytes;
+            let step = (bytes_max / row_bytes.max(1)).clamp(1, fragment.rows.len().max(1));
+
+            for start in fragment.rows.clone().step_by(step) {
+                let rows = start..fragment.rows.end.min(start + step as u32);
+                let part = self.read(&[&FragmentRows { rows, ..*fragment }]).await?;
+
+                bytes += part.iter().map(RecordBatch::get_array_memory_size).sum::<usize>();
+                if bytes > bytes_max {
+                    return Ok(None);
+                }
+                parts.extend(part);
+            }
+        }
+        Ok(Some(parts))
+    }
+
+    /// Joins the fragments in these batches, and classifies their traces.
+    async fn times_of(&self, batches: Vec<RecordBatch>) -> Result<Vec<([u8; 16], Duration)>, BlockError> {
+        let retention = self.filter.retention.clone();
         let classify = move || {
-            let all: Vec<_> =
-                batches.iter().map(|(rows, batch)| (batch, std::slice::from_ref(rows))).collect();
-            let (batch, traces) = assemble(&all)?;
+            let (batch, traces) = with_all_rows(&batches, assemble)?;
             let lifetimes = retention
                 .lifetimes(&batch, &traces)
                 .map_err(|source| BlockError::Keep { source: source.into() })?;
