@@ -147,6 +147,14 @@ impl InputRows {
         self.row_bytes
     }
 
+    /// The memory that its columns take now.
+    pub(super) fn memory_bytes(&self) -> usize {
+        match &self.rest {
+            OtherColumns::Stored(group, _) => group.stored_bytes(),
+            OtherColumns::Memory(batch) => batch.get_array_memory_size(),
+        }
+    }
+
     pub(super) fn traces(&self) -> &[[u8; 16]] {
         self.ids(TRACE)
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use vivace_block::{BlockReader, ReaderConfig};
+use vivace_block::{BlockReader, BlockScan, ReaderConfig};
 use vivace_memory::{Governor, Part, Shares};
 use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, RetentionLimits};
@@ -90,12 +90,16 @@ async fn ingest_wide_spans(
     fixture.ingest_data(&data).await;
 }
 
-/// The rows of each row group of the only block.
-async fn row_groups(fixture: &Fixture) -> Vec<usize> {
+async fn only_block(fixture: &Fixture) -> BlockScan {
     let [block] = &fixture.state().await.live().to_vec()[..] else { panic!("the blocks were not merged") };
     let reader =
         BlockReader::new(Arc::clone(fixture.store.inner()), ReaderConfig::default(), Default::default());
-    let scan = reader.open(&block.path(), block.bytes).await.unwrap();
+    reader.open(&block.path(), block.bytes).await.unwrap()
+}
+
+/// The rows of each row group of the only block.
+async fn row_groups(fixture: &Fixture) -> Vec<usize> {
+    let scan = only_block(fixture).await;
     (0..scan.row_groups()).map(|group| scan.rows(group)).collect()
 }
 
@@ -139,26 +143,68 @@ fn long_strings_are_reserved_and_rewritten_in_small_row_groups_wherever_they_are
 }
 
 #[test]
-fn a_trace_that_is_rewritten_in_parts_is_kept_whole_for_an_error_in_one() {
-    for layout in [BlockLayout::ByTime, BlockLayout::ById] {
-        paused(async {
-            let mut fixture = with_little_memory(layout).await;
-            let of_two_traces = |span: &mut Span, number: usize, text: String| {
-                span.trace_id = vec![1 + (number % 2) as u8; 16];
-                span.status = (number == 0).then(|| Status { code: 2, message: String::new() });
-                span.attributes = vec![attribute("body", text.as_str())];
-            };
-            ingest_wide_spans(&fixture, 0..4000, of_two_traces).await;
+fn wide_traces_that_go_on_through_blocks_of_narrow_ones_are_not_rewritten_at_once() {
+    const SPANS_PER_BLOCK: usize = 8000;
 
-            fixture.retention =
-                RetentionLimits { keep: days(1), errors: days(30), ..RetentionLimits::default() };
-            fixture.config.look_every = Duration::from_hours(1);
-            fixture.start("a");
-            fixture.pass_days(4).await;
+    paused(async {
+        let mut fixture = with_little_memory(BlockLayout::ByTime).await;
+        let of_sessions = |span: &mut Span, number: usize, text: String| {
+            if number.is_multiple_of(4) {
+                span.trace_id = (number as u128 % 80 + 1).to_be_bytes().into();
+                span.name = text;
+            } else {
+                span.trace_id[0] = 1;
+            }
+        };
+        for first in [0, 1, 2].map(|block| block * SPANS_PER_BLOCK) {
+            ingest_wide_spans(&fixture, first..first + SPANS_PER_BLOCK, of_sessions).await;
+        }
 
-            let rows = row_groups(&fixture).await;
-            assert!(rows.len() > 1, "{layout:?}: {rows:?}");
-            assert_eq!(rows.iter().sum::<usize>(), 2000, "{layout:?}");
-        });
+        fixture.start("a");
+        sleep(Duration::from_secs(600)).await;
+
+        assert_eq!(row_groups(&fixture).await.iter().sum::<usize>(), 3 * SPANS_PER_BLOCK);
+        let scan = only_block(&fixture).await;
+        for group in 0..scan.row_groups() {
+            // A window, and as much that was carried over.
+            let bytes = scan.decoded_size(group).await.unwrap().bytes(|_| false);
+            assert!(bytes <= 9 * MIB, "row group {group} has {bytes} bytes");
+        }
+    });
+}
+
+#[test]
+fn a_trace_that_is_rewritten_in_parts_is_kept_whole_for_an_error_in_one_and_expires_without() {
+    let shapes: [fn(&mut Span, String); 2] = [
+        |span, text| span.attributes = vec![attribute("body", text.as_str())],
+        // The class of errors reads events, but not their attributes.
+        |span, text| {
+            span.events =
+                vec![Event { attributes: vec![attribute("prompt", text.as_str())], ..Event::default() }];
+        },
+    ];
+
+    for (number, shape) in shapes.into_iter().enumerate() {
+        for layout in [BlockLayout::ByTime, BlockLayout::ById] {
+            paused(async {
+                let mut fixture = with_little_memory(layout).await;
+                let of_two_traces = |span: &mut Span, number: usize, text: String| {
+                    span.trace_id = vec![1 + (number % 2) as u8; 16];
+                    span.status = (number == 0).then(|| Status { code: 2, message: String::new() });
+                    shape(span, text);
+                };
+                ingest_wide_spans(&fixture, 0..4000, of_two_traces).await;
+
+                fixture.retention =
+                    RetentionLimits { keep: days(1), errors: days(30), ..RetentionLimits::default() };
+                fixture.config.look_every = Duration::from_hours(1);
+                fixture.start("a");
+                fixture.pass_days(4).await;
+
+                let rows = row_groups(&fixture).await;
+                assert!(rows.len() > 1, "shape {number}, {layout:?}: {rows:?}");
+                assert_eq!(rows.iter().sum::<usize>(), 2000, "shape {number}, {layout:?}");
+            });
+        }
     }
 }

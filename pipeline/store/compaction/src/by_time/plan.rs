@@ -10,6 +10,9 @@ use vivace_model::block::BlockStats;
 use vivace_spans::slices::{Size, Slicer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+/// Decoded bytes of a row without long strings or lists, at most.
+const NARROW_ROW_BYTES: usize = 256;
+
 /// A row group of an input.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlannedGroup {
@@ -112,8 +115,31 @@ pub(super) fn steps(
         .collect()
 }
 
+/// The row groups as the traces count them that are in several. A window gathers those from many row groups, and a
+/// footer does not tell which rows have the long strings. So they count as having all of them.
+fn with_widest_shared_rows(groups: &[PlannedGroup], traces: &[&[PlannedFragment]]) -> Vec<PlannedGroup> {
+    let mut rows = vec![0; groups.len()];
+    let mut shared_rows = vec![0; groups.len()];
+    for trace in traces {
+        for fragment in *trace {
+            rows[fragment.group as usize] += fragment.rows as usize;
+            shared_rows[fragment.group as usize] += if trace.len() > 1 { fragment.rows as usize } else { 0 };
+        }
+    }
+
+    let widest = |(group, (rows, shared_rows)): (&PlannedGroup, (usize, usize))| {
+        let long_bytes = group.row_bytes.saturating_sub(NARROW_ROW_BYTES).saturating_mul(rows);
+        let row_bytes = group.row_bytes.min(NARROW_ROW_BYTES).saturating_add(long_bytes / shared_rows.max(1));
+        PlannedGroup { row_bytes, ..*group }
+    };
+    groups.iter().zip(rows.into_iter().zip(shared_rows)).map(widest).collect()
+}
+
 /// Fills windows with traces, which are sorted by their first row group.
 fn windows(groups: &[PlannedGroup], traces: &[&[PlannedFragment]], slicer: Slicer) -> Vec<Window> {
+    let widest = with_widest_shared_rows(groups, traces);
+    let groups_of = |trace: &[PlannedFragment]| if trace.len() > 1 { &widest[..] } else { groups };
+
     let (mut windows, mut window) = (Vec::new(), Window::default());
     let mut make_room = |window: &mut Window, more: Size| {
         if !slicer.has_room(window.size, more) {
@@ -123,11 +149,11 @@ fn windows(groups: &[PlannedGroup], traces: &[&[PlannedFragment]], slicer: Slice
     for of_group in traces.chunk_by(|a, b| a[0].group == b[0].group) {
         // A row group is read for each window that has some of its traces, so they stay together if they can.
         let mut all = Size::default();
-        of_group.iter().for_each(|trace| all += size(groups, trace));
+        of_group.iter().for_each(|trace| all += size(groups_of(trace), trace));
         make_room(&mut window, all);
         for trace in of_group {
-            make_room(&mut window, size(groups, trace));
-            window.add(groups, trace);
+            make_room(&mut window, size(groups_of(trace), trace));
+            window.add(groups_of(trace), trace);
         }
     }
     windows.extend((window.size.rows > 0).then_some(window));

@@ -78,14 +78,22 @@ impl SliceBuilder {
                 self.counts.dropped += dropped;
                 all_kept = (dropped == 0).then_some(batch);
             }
-            match (pending.size(), all_kept) {
-                (size, _) if size.rows == 0 => {}
-                (size, _) if carry_over && self.slicer.is_small(size) => {
-                    self.carried_over.push(pending.in_memory(&self.files.target)?.all());
-                }
-                (_, Some(batch)) => return self.files.write_batch(&batch).map(Some),
-                (_, None) => return self.files.write(&pending).map(Some),
+            if pending.size().rows == 0 {
+                continue;
             }
+
+            if carry_over && self.slicer.is_small(pending.size()) {
+                // That size is by the averages of their row groups. Much wider rows would pile up here.
+                let rows = pending.in_memory(&self.files.target)?;
+                if rows.memory_bytes() <= self.slicer.bytes_max() {
+                    self.carried_over.push(rows.all());
+                    continue;
+                }
+            }
+            return match all_kept {
+                Some(batch) => self.files.write_batch(&batch).map(Some),
+                None => self.files.write(&pending).map(Some),
+            };
         }
         // Release the inputs before the next window is loaded.
         self.window = MergeWindow::default();
