@@ -144,9 +144,11 @@ async fn count(
     let projection = tally.counter.projection().clone();
 
     let row_bytes = Box::pin(fragments.split_row_bytes(&projection)).await?;
-    let rows_max = tally.counter.memory_bytes() / BYTES_PER_ASSEMBLED_ROW.max(ASSEMBLED_COPIES * row_bytes);
+    let memory_bytes = tally.counter.memory_bytes();
+    let rows_max =
+        |row_bytes: usize| memory_bytes / BYTES_PER_ASSEMBLED_ROW.max(ASSEMBLED_COPIES * row_bytes);
 
-    for pass in fragments.passes(ids, rows_max) {
+    for pass in fragments.passes(ids, rows_max(row_bytes.likely), rows_max(row_bytes.worst)) {
         let mut reads = Reads { fragments, groups: fragments.groups.iter(), pass: &pass, current: None };
         let mut next = Box::pin(reads.next(&projection)).await?;
 

@@ -23,6 +23,17 @@ use crate::times::Times;
 const READS_AT_ONCE: usize = 16;
 /// A reader fetches such a block as a whole. Without a cache, it would do that again for each column.
 const IN_MEMORY_BYTES_MAX: u64 = 512 << 10;
+/// Decoded bytes of a row without long strings, at most.
+const NARROW_ROW_BYTES: usize = 256;
+
+/// Decoded bytes of an average row of the traces that have several fragments.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SplitRowBytes {
+    /// If they are like the other rows of their row groups.
+    pub(super) likely: usize,
+    /// If they have all long strings of their row groups. A footer does not tell which rows have those.
+    pub(super) worst: usize,
+}
 
 /// The traces that have a counted or a new span, and where their spans are. Traces are numbered as they are found.
 #[derive(Debug, Default)]
@@ -263,38 +274,47 @@ impl Fragments {
         needed.map(|trace| trace.id).collect()
     }
 
-    /// Decoded bytes of an average row of the traces that have several fragments.
-    pub(super) async fn split_row_bytes(&self, projection: &Projection) -> Result<usize, DigestError> {
+    /// The size of the rows of the traces that have several fragments.
+    pub(super) async fn split_row_bytes(
+        &self,
+        projection: &Projection,
+    ) -> Result<SplitRowBytes, DigestError> {
         let mut all_rows = 0;
-        let mut all_bytes = 0_usize;
+        let mut likely = 0_usize;
+        let mut worst = 0_usize;
 
         for group in &self.groups {
             let split = group.fragments.iter().filter(|(number, _)| self.traces[*number].fragments > 1);
             let rows: usize = split.map(|(_, rows)| rows.len()).sum();
             if rows > 0 {
+                let row_bytes = group.rows.row_bytes(projection).await?;
+                let long_bytes = row_bytes.saturating_sub(NARROW_ROW_BYTES).saturating_mul(group.rows.rows());
+
                 all_rows += rows;
-                all_bytes =
-                    all_bytes.saturating_add(rows.saturating_mul(group.rows.row_bytes(projection).await?));
+                likely = likely.saturating_add(rows.saturating_mul(row_bytes));
+                worst =
+                    worst.saturating_add(rows * row_bytes.min(NARROW_ROW_BYTES)).saturating_add(long_bytes);
             }
         }
-        Ok(all_bytes / all_rows.max(1))
+        Ok(SplitRowBytes { likely: likely / all_rows.max(1), worst: worst / all_rows.max(1) })
     }
 
-    /// Divides traces into passes that assemble at most `rows_max`. Each fragment of a larger trace stays by itself.
-    pub(super) fn passes(&self, ids: &[[u8; 16]], rows_max: usize) -> Vec<Pass> {
+    /// Divides traces into passes that assemble at most `pass_rows_max`, or one trace. Each fragment of a trace with
+    /// more than `trace_rows_max` stays by itself.
+    pub(super) fn passes(&self, ids: &[[u8; 16]], trace_rows_max: usize, pass_rows_max: usize) -> Vec<Pass> {
         let mut passes = Vec::new();
         let mut pass = Pass::default();
         let mut assembled_rows = 0;
 
         for number in ids.iter().map(|id| self.numbers[id]) {
             let Trace { fragments, rows, .. } = self.traces[number];
-            let is_assembled = fragments > 1 && rows <= rows_max;
+            let is_assembled = fragments > 1 && rows <= trace_rows_max;
             if is_assembled {
+                if assembled_rows > 0 && assembled_rows + rows > pass_rows_max {
+                    passes.push(std::mem::take(&mut pass));
+                    assembled_rows = 0;
+                }
                 assembled_rows += rows;
-            }
-            if assembled_rows > rows_max {
-                passes.push(std::mem::take(&mut pass));
-                assembled_rows = rows;
             }
             pass.insert(number, is_assembled);
         }
@@ -337,4 +357,26 @@ async fn open_block(reader: &BlockReader, path: &Path, bytes: u64) -> Result<Blo
 async fn runs_of(groups: &[RowGroup]) -> Result<Vec<Arc<TraceRuns>>, DigestError> {
     let reads: Vec<_> = groups.iter().map(RowGroup::runs).collect();
     try_join_all(reads).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trace_that_may_fill_a_pass_gets_its_own_and_is_assembled() {
+        let mut found = Fragments::default();
+        for (number, (fragments, rows)) in
+            [(2, 50), (1, 5), (1, 5), (2, 50), (2, 500)].into_iter().enumerate()
+        {
+            let id = [number as u8; 16];
+            found.numbers.insert(id, number);
+            found.traces.push(Trace { id, is_needed: true, fragments, rows });
+        }
+
+        let passes = found.passes(&found.needed_traces(), 100, 10);
+
+        let expected = [&[(0, true), (1, false), (2, false)][..], &[(3, true), (4, false)]];
+        assert_eq!(passes, expected.map(|pass| pass.iter().copied().collect::<Pass>()));
+    }
 }

@@ -165,6 +165,13 @@ impl RowGroup {
         }
     }
 
+    pub(super) fn rows(&self) -> usize {
+        match self {
+            Self::Stored { scan, number, .. } => scan.rows(*number),
+            Self::InMemory { batch, .. } => batch.num_rows(),
+        }
+    }
+
     /// Decoded bytes of an average row that a read adds to the memory.
     pub(super) async fn row_bytes(&self, projection: &Projection) -> Result<usize, DigestError> {
         match self {
