@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 use vivace_runtime::{HIDDEN, without_url_secrets};
+use vivace_trace::roles::without_ids;
 
 /// The endings of names whose value is a secret, even after a colon in a sentence.
 const SECRET_NAMES: &str =
@@ -49,6 +50,10 @@ static CREDENTIALS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 static MAIL_ADDRESS: LazyLock<Regex> =
     LazyLock::new(|| compiled(r#"[^\s"'<>()\[\],;:/=“]+(?:@|%40)[\p{L}0-9.-]*(?:\.\p{L}{2,}|…)"#));
 static WORD: LazyLock<Regex> = LazyLock::new(|| compiled("[A-Za-z0-9]+"));
+/// A word of the length of a token, or a UUID.
+static LONG_WORD: LazyLock<Regex> = LazyLock::new(|| {
+    compiled(&format!("[A-Za-z0-9]{{{TOKEN_BYTES_MIN},}}|[[:xdigit:]]{{8}}-[[:xdigit:]-]{{27}}"))
+});
 
 fn compiled(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the tests compile each pattern")
@@ -66,6 +71,14 @@ pub(super) fn scrubbed(text: &str) -> String {
     let text = without_credentials(text);
     let text = MAIL_ADDRESS.replace_all(&text, hide_address);
     WORD.replace_all(&text, hide_token).into_owned()
+}
+
+/// The same for an error message or a statement. It also loses its long ids, since many API keys are hexadecimal
+/// numbers or UUIDs. Names keep theirs, which are those of commits and instances.
+pub(super) fn scrubbed_message(message: &str) -> String {
+    let hide_id =
+        |word: &Captures<'_>| if without_ids(&word[0]) == word[0] { &word[0] } else { HIDDEN }.to_owned();
+    LONG_WORD.replace_all(&scrubbed(message), hide_id).into_owned()
 }
 
 /// The same for a value that the operator has asked for. It may be a mail address or an id as a whole.
@@ -143,6 +156,20 @@ mod tests {
         ] {
             assert_eq!(scrubbed(text), text);
         }
+    }
+
+    #[test]
+    fn a_message_loses_its_long_ids_but_not_its_codes() {
+        for key in [
+            "9f86d081884c7d659a2feaa0c55ad015",
+            "4f9a0c7e-1b2d-4c3e-9f8a-7b6c5d4e3f2a",
+            "k3j9x0qmz7w2vbn8hgt5lp",
+        ] {
+            assert_eq!(scrubbed_message(&format!("wrong key provided: {key}.")), "wrong key provided: ***.");
+        }
+
+        let message = "X509CertificateParsingException: ORA-12541 at 10.0.0.7:1521";
+        assert_eq!(scrubbed_message(message), message);
     }
 
     #[test]

@@ -2,12 +2,14 @@
 //! Owns: the attributes whose values may leave. Does not own: what a credential looks like (`credentials`).
 //! Guarantee: every string of an incident is scrubbed, also those of fields that are added later.
 
+use regex::Regex;
 use serde_json::Value;
 use vivace_api::changes::Change;
 use vivace_api::explain::{Quotation, SentencePart};
+use vivace_runtime::HIDDEN;
 
 use super::config::IncidentsConfig;
-use super::credentials::{scrubbed, scrubbed_value};
+use super::credentials::{scrubbed, scrubbed_message, scrubbed_value};
 
 /// The attributes that describe infrastructure. A namespace is not listed as a whole if it has free text or personal
 /// data, as `k8s.pod.annotation.…`, `process.command_line` and `cloud.account.id` do.
@@ -75,30 +77,46 @@ fn scrub(value: &mut Value) {
 }
 
 fn sentence(config: &IncidentsConfig, parts: &[SentencePart]) -> String {
-    parts.iter().map(|part| words(config, part)).collect()
+    let withheld_values = parts.iter().filter_map(|part| match &part.quotation {
+        Some(Quotation::Value { attribute, value }) if !may_leave(config, attribute) => Some(value.as_str()),
+        _ => None,
+    });
+    let withheld_values: Vec<_> = withheld_values.filter(|value| !value.is_empty()).collect();
+
+    parts.iter().map(|part| words(config, part, &withheld_values)).collect()
 }
 
-fn words(config: &IncidentsConfig, part: &SentencePart) -> String {
+fn may_leave(config: &IncidentsConfig, attribute: &str) -> bool {
+    let is_label = config.attributes().iter().any(|key| key == attribute);
+    is_label || INFRASTRUCTURE.split(' ').any(|key| key == attribute)
+}
+
+fn words(config: &IncidentsConfig, part: &SentencePart, withheld_values: &[&str]) -> String {
     match &part.quotation {
         None => scrubbed(&part.text),
         Some(Quotation::Chosen) => scrubbed_value(&part.text),
         Some(Quotation::Value { attribute, value }) if config.attributes().contains(attribute) => {
             part.text.replace(value, &scrubbed_value(value))
         }
-        Some(Quotation::Value { attribute, value })
-            if INFRASTRUCTURE.split(' ').any(|key| key == attribute) =>
-        {
+        Some(Quotation::Value { attribute, value }) if may_leave(config, attribute) => {
             part.text.replace(value, &scrubbed(value))
         }
         Some(Quotation::Value { attribute, .. }) => format!("one value of {attribute}, which the link shows"),
-        Some(Quotation::Excerpt { whole }) => excerpt(&part.text, whole),
+        Some(Quotation::Excerpt { whole }) => excerpt(&part.text, whole, withheld_values),
     }
 }
 
 /// The cut of an excerpt may have removed what marks a credential, so it is made again from the scrubbed text.
-fn excerpt(text: &str, whole: &str) -> String {
-    let safe = scrubbed(whole);
-    if safe == whole {
+/// An error often repeats the value that causes it, so it also loses the values that its sentence withholds.
+fn excerpt(text: &str, whole: &str, withheld_values: &[&str]) -> String {
+    let mut safe = scrubbed_message(whole);
+    for value in withheld_values {
+        let pattern = format!(r"\b{{start-half}}{}\b{{end-half}}", regex::escape(value));
+        let word = Regex::new(&pattern).expect("an explanation names only short values");
+        safe = word.replace_all(&safe, HIDDEN).into_owned();
+    }
+
+    if safe == whole || safe.contains(text.trim_end_matches('…')) {
         return text.to_owned();
     }
 
@@ -144,6 +162,24 @@ mod tests {
             cause(Phrase::excerpt("failed: no such coupon", "no such coupon".into())),
             "no such coupon"
         );
+    }
+
+    #[test]
+    fn an_error_does_not_repeat_a_withheld_value() {
+        let error = "customer 17 has no plan (code 4170)";
+        let quotation = Quotation::Value { attribute: "user.id".into(), value: "17".into() };
+        let value = Phrase::quoting(quotation, "user.id = 17".into());
+
+        assert_eq!(
+            cause(Phrase::excerpt(error, error.into()).and(": ").and(value)),
+            "customer *** has no plan (code 4170): one value of user.id, which the link shows"
+        );
+    }
+
+    #[test]
+    fn an_excerpt_without_a_secret_does_not_grow() {
+        let whole = "no such coupon [parameters: Ann Miller, password=hunter]";
+        assert_eq!(cause(Phrase::excerpt(whole, "no such coupon".into())), "no such coupon");
     }
 
     #[test]
