@@ -64,11 +64,19 @@ impl RequestKind {
     }
 }
 
+/// An HTTP client for Tempo.
+#[derive(Clone, Debug)]
+pub(super) struct TempoClient {
+    pub(super) http: Client,
+    /// The credential that it sends, which an error page may quote.
+    pub(super) authorization: Option<header::HeaderValue>,
+}
+
 /// Sends the requests of one query. Clones share the limit of bytes.
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) version: Version,
-    client: Client,
+    client: TempoClient,
     url: Url,
     /// The value of the tenant header. If it is empty, no header is sent.
     tenants: String,
@@ -88,7 +96,7 @@ struct Received {
 
 impl Call {
     pub(super) fn new(
-        client: Client,
+        client: TempoClient,
         url: Url,
         tenants: String,
         memory: Permit,
@@ -189,7 +197,8 @@ impl Call {
         guard.status_code = response.status().as_u16();
         if !response.status().is_success() {
             // Warnings quote it to everyone who may query.
-            body = without_echoes(&String::from_utf8_lossy(&body), self.url.as_str(), []).into_bytes();
+            let text = String::from_utf8_lossy(&body);
+            body = without_echoes(&text, self.url.as_str(), &self.client.authorization).into_bytes();
         }
         Ok((response.status(), body))
     }
@@ -203,7 +212,7 @@ impl Call {
             url.query_pairs_mut().extend_pairs(parameters);
         }
 
-        let mut request = self.client.get(url).header(header::ACCEPT, kind.media_type());
+        let mut request = self.client.http.get(url).header(header::ACCEPT, kind.media_type());
         // If the address leads back to Vivace, the request ends there.
         request = request.header(REMOTE_HEADER, "off");
         if !self.tenants.is_empty() {

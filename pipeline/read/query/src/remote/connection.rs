@@ -18,7 +18,7 @@ use vivace_memory::Permit;
 use vivace_model::{ByteSize, Secret, causes};
 use vivace_runtime::read_file;
 
-use super::call::{Call, RequestKind, refusal};
+use super::call::{Call, RequestKind, TempoClient, refusal};
 use super::error::{Cause, RemoteError};
 use super::version::Version;
 use crate::{Config, Metrics};
@@ -36,7 +36,7 @@ pub(super) struct Connection {
     /// Whether each tenant must get only its own spans from Tempo.
     needs_separate_tenants: bool,
     /// The newest client, with the files that it was built of.
-    client: Mutex<Option<(Files, Client)>>,
+    client: Mutex<Option<(Files, TempoClient)>>,
     last_check: Mutex<Option<Check>>,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Connection {
 #[derive(Clone, Debug)]
 struct Check {
     time: Instant,
-    client: Client,
+    client: TempoClient,
     version: Version,
 }
 
@@ -137,7 +137,7 @@ impl Connection {
     }
 
     /// A new client has new connections and reads all CAs of the system, so it is built only if files change.
-    fn current_client(&self) -> Result<Client, HistoryFileError> {
+    fn current_client(&self) -> Result<TempoClient, HistoryFileError> {
         let files = Files::read(&self.config)?;
 
         let mut newest = self.client.lock();
@@ -201,7 +201,7 @@ impl Files {
         })
     }
 
-    fn build_client(&self, config: &Config) -> Result<Client, HistoryFileError> {
+    fn build_client(&self, config: &Config) -> Result<TempoClient, HistoryFileError> {
         let mut headers = HeaderMap::new();
         if let Some(until) = config.history_end() {
             headers.insert(UNTIL_HEADER, HeaderValue::from(until.0));
@@ -209,6 +209,7 @@ impl Files {
         if !self.secret.is_empty() {
             headers.insert(AUTHORIZATION, self.authorization(&config.history_username)?);
         }
+        let authorization = headers.get(AUTHORIZATION).cloned();
 
         // A redirect would take the tenants and the certificate elsewhere.
         let mut builder = Client::builder()
@@ -235,7 +236,8 @@ impl Files {
         }
 
         // This also checks that certificate and key belong together.
-        builder.build().map_err(unusable_identity)
+        let http = builder.build().map_err(unusable_identity)?;
+        Ok(TempoClient { http, authorization })
     }
 
     /// The secret is a password if there is a user name, and a bearer token otherwise.

@@ -162,6 +162,19 @@ async fn tempo_gets_the_tenants_and_its_own_credential() {
 }
 
 #[tokio::test]
+async fn a_refusal_that_quotes_the_credential_is_shown_without_it() {
+    let refusal = (StatusCode::UNAUTHORIZED, "the token hunter2 has expired");
+    let server = Old::serve(Router::new().fallback(refusal)).await;
+    let secret = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&secret, "hunter2").unwrap();
+
+    let config = Config { history_secret_file: secret.path().into(), ..server.config(UNTIL) };
+    let new = filled(NEW, Options { config, ..Options::default() }).await;
+    let (_, message) = counted(&new, &[]).await;
+    assert!(message.contains("the token *** has expired"), "{message}");
+}
+
+#[tokio::test]
 async fn a_tempo_without_tenants_is_read_only_by_those_that_are_named() {
     let old = filled(OLD, Options::default()).await;
     let server = Old::serve(old.router.clone()).await;
