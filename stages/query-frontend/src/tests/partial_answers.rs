@@ -120,6 +120,20 @@ async fn an_answer_whose_warning_is_shown_stays_partial() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_trace_that_is_only_in_the_missing_block_is_not_called_empty() {
+    let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
+    let fixture = Fixture::new(Options { querier, ..Options::default() }).await;
+    let missing = fixture.ingest(home(), 1, &traces(vec![span("a", NOW.as_secs() - 600)])).await;
+    fixture.refresh().await;
+    fixture.store.delete(&missing.path()).await.unwrap();
+
+    for (headers, status) in [(&[][..], 500), (&[PARTIAL], 200)] {
+        let answer = fixture.get(&format!("/api/v2/traces/{TRACE_HEX}"), headers).await;
+        assert!(answer.status == status && answer.text().contains(missing.path().as_ref()), "{answer:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_range_without_the_block_is_answered() {
     let (fixture, _) = with_missing_block(DamagedBlocks::default()).await;
     let [start, end] = [NOW.as_secs() - 6 * 3600, NOW.as_secs() - 3 * 3600];

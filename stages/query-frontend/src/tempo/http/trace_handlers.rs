@@ -110,6 +110,11 @@ pub(super) async fn v2(
         }
         None => api.engine.trace(&caller, &lookup).await?,
     };
+
+    // Grafana shows the warning of a trace, but calls an empty one "not found".
+    if found.value.spans == 0 {
+        api.engine.check_partial_answer(&caller, &found.warnings)?;
+    }
     Ok(v2_response(&api, found, &headers).await?)
 }
 
