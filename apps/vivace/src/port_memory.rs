@@ -9,8 +9,8 @@ use vivace_memory::{Governor, Part, Permit};
 use vivace_model::ByteSize;
 use vivace_runtime::{BufferMemory, ConnectionPool, connection_files_max};
 
-/// Ports always get one N-th of the limit, so that queries cannot keep senders out. That is a quarter of what the budget
-/// leaves to the allocator.
+/// Ports always get one N-th of the limit, so that queries cannot keep senders out. That is a quarter of what the
+/// budget leaves to the allocator.
 const CERTAIN_ONE_IN: u64 = 32;
 /// Ports never borrow the last N-th of the budget. The kernel charges their sockets to the container, too.
 const UNBORROWED_ONE_IN: usize = 16;

@@ -88,8 +88,8 @@ settings! {
 
 /// Flow-control window of an HTTP/2 connection: larger than most requests.
 const HTTP2_WINDOW: u32 = 1 << 20;
-/// Largest HTTP/2 frame for the first senders of a port. Most requests fit into one, which avoids copying: frames of the
-/// default 16 KiB must be joined. Below the window of a connection (1 MiB), so that no sender can use more memory.
+/// Largest HTTP/2 frame for the first senders of a port. Most requests fit into one, which avoids copying: frames of
+/// the default 16 KiB must be joined. Below the window of a connection (1 MiB), so that no sender can use more memory.
 const HTTP2_FRAME_MAX: u32 = 256 * 1024;
 /// Memory of a usual request as a multiple of its size: compressed data, the decoder's window and plain data at the
 /// same time, then plain data, plan and records.

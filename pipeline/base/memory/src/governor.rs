@@ -23,8 +23,9 @@ use vivace_model::{NoScratch, ScratchMemory, TenantContext, WorkBudget, causes};
 use self::cache::Shrinkers;
 pub use self::cache::{CacheAccount, Registration};
 use self::idle::IdleConnections;
+use self::permit::Owner;
 pub use self::permit::Permit;
-use self::state::{Fit, Owner, Place, State, Waiter};
+use self::state::{Fit, Place, State, Waiter};
 use crate::shares::LIMIT_SETTING;
 use crate::{MemoryExhausted, Part, Share, Shares};
 
@@ -186,8 +187,8 @@ impl Governor {
         }
     }
 
-    /// Takes the bytes. If necessary, it shrinks caches, and then closes idle connections. Without a place, it overtakes
-    /// waiting reservations.
+    /// Takes the bytes. If necessary, it shrinks caches, and then closes idle connections. Without a place, it
+    /// overtakes waiting reservations.
     fn take_or_shrink(
         &self,
         part: Part,

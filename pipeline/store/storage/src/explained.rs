@@ -1,7 +1,8 @@
 //! An object store whose errors say in one short line what is wrong, and what to do if they will last.
 //! Owns: the text of each error. Does not own: which problems last (`lasting_problem`).
-//! Guarantee: an error keeps its kind, with two exceptions. No file counts as missing because its bucket is. And deleting
-//! a missing file succeeds, as in S3: Google and Azure answer 404 if a deletion is repeated after its answer was lost.
+//! Guarantee: an error keeps its kind, with two exceptions. No file counts as missing because its bucket is. And
+//! deleting a missing file succeeds, as in S3: Google and Azure answer 404 if a deletion is repeated after its answer
+//! was lost.
 
 use std::error::Error as StdError;
 use std::sync::Arc;

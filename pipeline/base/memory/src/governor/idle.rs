@@ -4,7 +4,8 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use super::state::{Fit, Owner};
+use super::permit::Owner;
+use super::state::Fit;
 use crate::{Governor, Part};
 
 /// Closes idle connections until they have released this many bytes.

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use super::state::Owner;
 use crate::{Governor, MemoryExhausted, Part};
+
+/// The number of the query that a reservation belongs to; none for other work.
+pub(crate) type Owner = Option<u64>;
 
 /// Reserved memory of one part.
 #[derive(Debug)]

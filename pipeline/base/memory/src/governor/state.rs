@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tokio::sync::oneshot;
 
+use super::permit::Owner;
 use crate::{Part, Permit, Shares};
 
 /// Whether a reservation fits.
@@ -52,9 +53,6 @@ pub(crate) struct Waiter {
     pub(crate) owner: Owner,
     pub(crate) granted: oneshot::Sender<Permit>,
 }
-
-/// The number of the query that a reservation belongs to; none for other work.
-pub(crate) type Owner = Option<u64>;
 
 /// Bytes by part.
 type Usage = [usize; Part::COUNT];

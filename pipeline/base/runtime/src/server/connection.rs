@@ -1,7 +1,8 @@
 //! One connection, from its first byte to its end.
 //! Owns: its timers, and how it is closed. Does not own: the responses.
 //! Guarantee: ageing cuts off no request. HTTP/1 can announce a close only in a response, so it waits for the next
-//! request. An eviction or a shutdown cannot wait that long, and closes a connection once it has been silent for a moment.
+//! request. An eviction or a shutdown cannot wait that long, and closes a connection once it has been silent for a
+//! moment.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

@@ -334,8 +334,8 @@ pub(super) fn unavailable(action: impl Into<String>, error: KafkaError) -> LogEr
     Failure { action: action.into(), error }.into()
 }
 
-/// Whether the error of a fetch says that a batch cannot be read. The client finds a wrong checksum, broken compression,
-/// or an unknown version or codec. The broker finds a header that it cannot parse.
+/// Whether the error of a fetch says that a batch cannot be read. The client finds a wrong checksum, broken
+/// compression, or an unknown version or codec. The broker finds a header that it cannot parse.
 pub(super) fn is_damage(error: &KafkaError) -> bool {
     use RDKafkaErrorCode::{BadCompression, BadMessage, InvalidMessage, InvalidRecord, NotImplemented};
     matches!(

@@ -3,9 +3,9 @@
 //! Does not own: fetching (`single_fetch`), and noticing that something is wrong (`reader`).
 //! Guarantee: an offset is lost only if the leader has failed twice in the same way to return its batch.
 //!
-//! The checksum of a batch leaves out its offset and its length. If those are damaged, the leader returns another batch,
-//! or none. A broker whose tiered storage is slow or down returns none, too. So a missing batch is lost only if the
-//! topic is on the broker's own disk, and the leader returns its neighbours.
+//! The checksum of a batch leaves out its offset and its length. If those are damaged, the leader returns another
+//! batch, or none. A broker whose tiered storage is slow or down returns none, too. So a missing batch is lost only if
+//! the topic is on the broker's own disk, and the leader returns its neighbours.
 
 use std::sync::Arc;
 
@@ -167,7 +167,8 @@ where
         Ok((Offset(end), after))
     }
 
-    /// Whether the leader returns batches on both sides of the missing offsets. One side may be an end of the partition.
+    /// Whether the leader returns batches on both sides of the missing offsets. One side may be an end of the
+    /// partition.
     async fn has_neighbours(
         &self,
         before: Option<&BatchState>,

@@ -360,7 +360,8 @@ impl KafkaReader {
             if std::mem::take(&mut self.comparing) {
                 self.truncated = self.last != Some(RecordIdentity::of(&record));
             } else if record.offset < self.next {
-                // A record where there was none proves a cut. An offset that repeats is damaged, and a jump will follow.
+                // A record where there was none proves a cut. An offset that repeats is damaged, and a jump will
+                // follow.
                 match new.last().map(|last| last.offset).or(self.last.map(|last| last.offset)) {
                     Some(last) => self.truncated = record.offset > last,
                     None if self.after_hole => self.truncated = true,

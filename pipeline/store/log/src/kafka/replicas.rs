@@ -2,8 +2,8 @@
 //! Owns: telling a small cluster from one whose brokers are still starting. Does not own: creating topics (`topics`).
 //!
 //! The controller counts every broker that has ever joined, also one that is down. So a new topic asks for three
-//! replicas, and for fewer only when that is refused. Brokers that have yet to join show only in settings: in our list of
-//! brokers, and in the replicas that the cluster wants for its own topics.
+//! replicas, and for fewer only when that is refused. Brokers that have yet to join show only in settings: in our list
+//! of brokers, and in the replicas that the cluster wants for its own topics.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
