@@ -22,7 +22,7 @@ COPY target/image /image
 FROM ${FILES} AS files
 
 FROM scratch
-ARG VERSION=0.7.0
+ARG VERSION=0.8.0
 LABEL org.opencontainers.image.title="Vivace" \
       org.opencontainers.image.description="Distributed tracing on a message log, with the API of Grafana Tempo" \
       org.opencontainers.image.licenses="Apache-2.0" \

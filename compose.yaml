@@ -11,7 +11,7 @@ name: vivace
 
 services:
   vivace:
-    image: ${IMAGE_OF_VIVACE:-vivace:0.7.0}
+    image: ${IMAGE_OF_VIVACE:-vivace:0.8.0}
     build: {context: ., dockerfile: Containerfile}
     command: [demo]
     environment:
@@ -41,7 +41,7 @@ services:
 
   # Writes traces and reads them back, for the alerts.
   prober:
-    image: ${IMAGE_OF_VIVACE:-vivace:0.7.0}
+    image: ${IMAGE_OF_VIVACE:-vivace:0.8.0}
     pull_policy: never
     command: [probe, "--endpoint=http://vivace:3200", "--otlp=http://vivace:4317", --rate=0.1, "--listen=0.0.0.0:3201"]
     read_only: true

@@ -49,7 +49,7 @@ def test_manifests_without_helm(version):
     assert len(deployments) == 6 and deployments["vivace-ingester"]["replicas"] == 3
     for name, deployment in deployments.items():
         pod = deployment["template"]
-        assert container(pod)["image"] == "registry.example.com/vivace:0.7.0"
+        assert container(pod)["image"] == "registry.example.com/vivace:0.8.0"
         assert container(pod)["envFrom"][0]["configMapRef"]["name"].startswith("vivace-settings-")
         done = run("config", environment=tuple({**settings, **environment_of(pod)}.items()))
         assert done.returncode == 0, f"{name}: {done.stderr}"

@@ -257,7 +257,7 @@ spec:
             app.kubernetes.io/component: compactor
       containers:
       - name: compactor
-        image: vivace:0.7.0
+        image: vivace:0.8.0
         imagePullPolicy: IfNotPresent
         args:
         - compactor
@@ -392,7 +392,7 @@ spec:
             app.kubernetes.io/component: distributor
       containers:
       - name: distributor
-        image: vivace:0.7.0
+        image: vivace:0.8.0
         imagePullPolicy: IfNotPresent
         args:
         - distributor
@@ -539,7 +539,7 @@ spec:
             app.kubernetes.io/component: ingester
       containers:
       - name: ingester
-        image: vivace:0.7.0
+        image: vivace:0.8.0
         imagePullPolicy: IfNotPresent
         args:
         - ingester
@@ -688,7 +688,7 @@ spec:
             app.kubernetes.io/component: prober
       containers:
       - name: prober
-        image: vivace:0.7.0
+        image: vivace:0.8.0
         imagePullPolicy: IfNotPresent
         args:
         - probe
@@ -797,7 +797,7 @@ spec:
             app.kubernetes.io/component: querier
       containers:
       - name: querier
-        image: vivace:0.7.0
+        image: vivace:0.8.0
         imagePullPolicy: IfNotPresent
         args:
         - querier
@@ -934,7 +934,7 @@ spec:
             app.kubernetes.io/component: query-frontend
       containers:
       - name: query-frontend
-        image: vivace:0.7.0
+        image: vivace:0.8.0
         imagePullPolicy: IfNotPresent
         args:
         - query-frontend

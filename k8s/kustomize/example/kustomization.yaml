@@ -8,7 +8,7 @@ resources:
 images:
   - name: vivace
     newName: registry.example.com/vivace
-    newTag: 0.7.0
+    newTag: 0.8.0
 replicas:
   - {name: vivace-distributor, count: 2}
   - {name: vivace-ingester, count: 3}
