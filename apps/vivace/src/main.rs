@@ -380,6 +380,7 @@ mod tests {
         list(&crate::Arguments::command(), &mut found);
         found.sort();
         found.dedup();
+        // `import` reads the variable itself, because it treats the option differently.
         assert_eq!(
             found,
             [
@@ -388,7 +389,6 @@ mod tests {
                 "checkup",
                 "compare-with-tempo",
                 "export",
-                "import",
                 "incidents",
                 "keep",
                 "list",

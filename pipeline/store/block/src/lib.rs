@@ -21,7 +21,7 @@ pub use file_schema::file_name;
 pub use metrics::Metrics;
 pub use reader::{
     BlockReader, BlockScan, DecodedSize, LoadedGroup, LoadedRows, PinnedGroup, Probed, READ_BYTES_MAX,
-    ReaderConfig, TraceRows,
+    ReaderConfig, TraceRows, worst_case_bytes,
 };
 pub use reader::{ReadStats, merge_ranges};
 #[doc(hidden)]

@@ -40,7 +40,9 @@ use self::metadata_cache::MetadataCache;
 use self::range_cache::RangeCache;
 pub use self::ranges::merge_ranges;
 use self::scan::ScanCache;
-pub use self::scan::{BlockScan, DecodedSize, LoadedGroup, LoadedRows, PinnedGroup, READ_BYTES_MAX};
+pub use self::scan::{
+    BlockScan, DecodedSize, LoadedGroup, LoadedRows, PinnedGroup, READ_BYTES_MAX, worst_case_bytes,
+};
 use self::trace_rows::{Lookup, LookupGroup};
 use crate::{BlockError, Metrics};
 

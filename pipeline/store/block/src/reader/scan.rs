@@ -41,7 +41,7 @@ use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
 use vivace_spans::{any_folded, extents_by, trace_extents, unfolded};
 
-pub use self::decoded_size::{DecodedSize, READ_BYTES_MAX};
+pub use self::decoded_size::{DecodedSize, READ_BYTES_MAX, worst_case_bytes};
 use self::elements::{Unneeded, lacks_large};
 use self::group::{Group, LastUsed};
 pub use self::loaded_row_group::{LoadedGroup, LoadedRows};

@@ -5,13 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use vivace_block::worst_case_bytes;
 use vivace_model::UnixNanos;
 use vivace_model::block::BlockStats;
 use vivace_spans::slices::{Size, Slicer};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-/// Decoded bytes of a row without long strings or lists, at most.
-const NARROW_ROW_BYTES: usize = 256;
 
 /// A row group of an input.
 #[derive(Clone, Copy, Debug)]
@@ -115,8 +113,7 @@ pub(super) fn steps(
         .collect()
 }
 
-/// The row groups as the traces count them that are in several. A window gathers those from many row groups, and a
-/// footer does not tell which rows have the long strings. So they count as having all of them.
+/// The row groups with the worst size of their rows of shared traces. A window gathers those from many row groups.
 fn with_widest_shared_rows(groups: &[PlannedGroup], traces: &[&[PlannedFragment]]) -> Vec<PlannedGroup> {
     let mut rows = vec![0; groups.len()];
     let mut shared_rows = vec![0; groups.len()];
@@ -128,8 +125,8 @@ fn with_widest_shared_rows(groups: &[PlannedGroup], traces: &[&[PlannedFragment]
     }
 
     let widest = |(group, (rows, shared_rows)): (&PlannedGroup, (usize, usize))| {
-        let long_bytes = group.row_bytes.saturating_sub(NARROW_ROW_BYTES).saturating_mul(rows);
-        let row_bytes = group.row_bytes.min(NARROW_ROW_BYTES).saturating_add(long_bytes / shared_rows.max(1));
+        let shared_rows = shared_rows.max(1);
+        let row_bytes = worst_case_bytes(shared_rows, rows, group.row_bytes) / shared_rows;
         PlannedGroup { row_bytes, ..*group }
     };
     groups.iter().zip(rows.into_iter().zip(shared_rows)).map(widest).collect()

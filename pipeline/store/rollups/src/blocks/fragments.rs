@@ -9,7 +9,7 @@ use ahash::RandomState;
 use futures::future::try_join_all;
 use hashbrown::HashMap;
 use object_store::path::Path;
-use vivace_block::{BlockReader, BlockScan, ReadStats};
+use vivace_block::{BlockReader, BlockScan, ReadStats, worst_case_bytes};
 use vivace_digest::DigestError;
 use vivace_model::scan::Projection;
 use vivace_model::scan::{TimeRange, TraceRuns};
@@ -23,8 +23,6 @@ use crate::times::Times;
 const READS_AT_ONCE: usize = 16;
 /// A reader fetches such a block as a whole. Without a cache, it would do that again for each column.
 const IN_MEMORY_BYTES_MAX: u64 = 512 << 10;
-/// Decoded bytes of a row without long strings, at most.
-const NARROW_ROW_BYTES: usize = 256;
 
 /// Decoded bytes of an average row of the traces that have several fragments.
 #[derive(Clone, Copy, Debug)]
@@ -288,12 +286,9 @@ impl Fragments {
             let rows: usize = split.map(|(_, rows)| rows.len()).sum();
             if rows > 0 {
                 let row_bytes = group.rows.row_bytes(projection).await?;
-                let long_bytes = row_bytes.saturating_sub(NARROW_ROW_BYTES).saturating_mul(group.rows.rows());
-
                 all_rows += rows;
                 likely = likely.saturating_add(rows.saturating_mul(row_bytes));
-                worst =
-                    worst.saturating_add(rows * row_bytes.min(NARROW_ROW_BYTES)).saturating_add(long_bytes);
+                worst = worst.saturating_add(worst_case_bytes(rows, group.rows.rows(), row_bytes));
             }
         }
         Ok(SplitRowBytes { likely: likely / all_rows.max(1), worst: worst / all_rows.max(1) })

@@ -17,6 +17,16 @@ use crate::BlockError;
 const LIST_ITEM_BYTES: u64 = 32;
 /// Decoded bytes of one read of background work. An ordinary row group has fewer.
 pub const READ_BYTES_MAX: usize = 16 << 20;
+/// Maximum decoded bytes of a row without long strings or lists.
+const NARROW_ROW_BYTES: usize = 256;
+
+/// An upper estimate of the decoded bytes of some rows of a row group, from the mean `row_bytes` of its `all_rows`.
+/// A footer does not tell which rows have the long strings, so these count as having all of them.
+#[must_use]
+pub fn worst_case_bytes(rows: usize, all_rows: usize, row_bytes: usize) -> usize {
+    let long_bytes = row_bytes.saturating_sub(NARROW_ROW_BYTES).saturating_mul(all_rows);
+    long_bytes.saturating_add(rows * row_bytes.min(NARROW_ROW_BYTES))
+}
 
 /// The decoded size of a row group.
 #[derive(Clone, Debug, Default)]
