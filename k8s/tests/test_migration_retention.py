@@ -69,7 +69,7 @@ def test_the_longer_retention_of_a_profile_wins(tmp_path: Path) -> None:
         ("overrides: {shop: {retention_by_labels: 2160h}}", "retention_by_labels"),
         ("overrides: {shop: {lifetime: 2160h0m0s}}", "shop.lifetime"),
         ("overrides: {shop: {compaction: {rules: [{match: errors, period: 90d}]}}}", "compaction.rules"),
-        ("overrides: {shop: {compaction: {blok_retnetion: 90d}}}", "blok_retnetion"),
+        ("overrides: {shop: {compaction: {block_retnetion: 90d}}}", "block_retnetion"),
         ("overrides: {shop: {compaction: {block_retention: {errors: 90d}}}}", "block_retention.errors"),
     ],
 )

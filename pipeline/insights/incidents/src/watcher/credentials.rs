@@ -36,7 +36,7 @@ static CREDENTIALS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r#"((?i:bearer)(?:\s+(?i:token))?(?::?\s+|%20)|Basic(?:\s+|%20))["']?[^\s,;)"']+"#.to_owned(),
         // JSON, connection strings, and sentences.
         format!(r#"(?i)({any_name}\\?["']\s*(?:=>|[=:])\s*)(?:{QUOTED}|[^\s,}}]+)"#),
-        format!(r#"(?i)((?:password|pwd)=)[^;"'{{\n]+;"#),
+        r#"(?i)((?:password|pwd)=)[^;"'{\n]+;"#.to_owned(),
         format!(r"(?i)({any_name}\s*(?:=>?|%3D)\s*)(?:{QUOTED}|[^\s;]+)"),
         format!(r"(?i)((?:{SECRET_NAMES})\s*[:>]\s*)(?:{QUOTED}|\S+)"),
         format!(r"(?i)((?:{SECRET_NAMES}|identified by)\s+(?:is\s+)?)(?:{QUOTED}|\S*[0-9_]\S*)"),
