@@ -22,8 +22,8 @@ const SET_GROUP_ID: u32 = 0o2000;
 const STICKY: u32 = 0o1000;
 
 /// What Vivace creates in a data folder.
-const DATA_ENTRIES: [&str; 6] =
-    ["log", "store", "log.moved", "store.moved", "installation.json", "disk.json"];
+const DATA_ENTRIES: [&str; 7] =
+    ["log", "store", "log.moved", "store.moved", "installation.json", "disk.json", "redaction.json"];
 /// What Vivace creates in a store.
 const STORE_ENTRIES: [&str; 12] = [
     "access",

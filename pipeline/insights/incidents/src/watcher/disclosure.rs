@@ -106,24 +106,34 @@ fn words(config: &IncidentsConfig, part: &SentencePart, withheld_values: &[&str]
     }
 }
 
-/// The cut of an excerpt may have removed what marks a credential, so it is made again from the scrubbed text.
-/// An error often repeats the value that causes it, so it also loses the values that its sentence withholds.
+/// The cut of an excerpt may have removed what marks a credential. If the whole message loses more of it than the
+/// excerpt alone does, the excerpt is made again from the scrubbed message.
 fn excerpt(text: &str, whole: &str, withheld_values: &[&str]) -> String {
-    let mut safe = scrubbed_message(whole);
-    for value in withheld_values {
-        let pattern = format!(r"\b{{start-half}}{}\b{{end-half}}", regex::escape(value));
-        let word = Regex::new(&pattern).expect("an explanation names only short values");
-        safe = word.replace_all(&safe, HIDDEN).into_owned();
+    let safe = safe_message(whole, withheld_values);
+    if safe == whole {
+        return text.to_owned();
     }
 
-    if safe == whole || safe.contains(text.trim_end_matches('…')) {
-        return text.to_owned();
+    let safe_excerpt = safe_message(text, withheld_values);
+    if safe.contains(safe_excerpt.trim_end_matches('…')) {
+        return safe_excerpt;
     }
 
     match safe.char_indices().nth(EXCERPT_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &safe[..end]),
         None => safe,
     }
+}
+
+/// An error often repeats the value that causes it, so it also loses the values that its sentence withholds.
+fn safe_message(message: &str, withheld_values: &[&str]) -> String {
+    let mut safe = scrubbed_message(message);
+    for value in withheld_values {
+        let pattern = format!(r"\b{{start-half}}{}\b{{end-half}}", regex::escape(value));
+        let word = Regex::new(&pattern).expect("an explanation names only short values");
+        safe = word.replace_all(&safe, HIDDEN).into_owned();
+    }
+    safe
 }
 
 #[cfg(test)]
@@ -180,6 +190,13 @@ mod tests {
     fn an_excerpt_without_a_secret_does_not_grow() {
         let whole = "no such coupon [parameters: Ann Miller, password=hunter]";
         assert_eq!(cause(Phrase::excerpt(whole, "no such coupon".into())), "no such coupon");
+    }
+
+    #[test]
+    fn an_excerpt_with_an_id_does_not_grow() {
+        let error = "no customer 4f9a61c2-7d3e-4b58-9c10-2e8f5a6b7c01";
+        let whole = format!("{error} [parameters: (Ann Miller, 1970-01-02)]");
+        assert_eq!(cause(Phrase::excerpt(&whole, error.into())), "no customer ***");
     }
 
     #[test]
