@@ -38,4 +38,16 @@ impl Engine {
             ))),
         }
     }
+
+    /// The same for a list of names or values, whose time range users cannot choose. It may lack what the remote
+    /// source cannot or may not be asked for, because nobody could do anything about that error.
+    ///
+    /// # Errors
+    /// Names the cause and the remedy.
+    pub fn check_partial_list(&self, caller: &Caller, warnings: &Warnings) -> Result<(), QueryError> {
+        match self.check_partial_answer(caller, warnings) {
+            Err(QueryError::Forbidden(_) | QueryError::Invalid(_)) => Ok(()),
+            checked => checked,
+        }
+    }
 }

@@ -8,7 +8,7 @@ use axum::http::{Extensions, HeaderMap};
 use parking_lot::Mutex;
 use vivace_endpoint::api::Api;
 use vivace_endpoint::response::headers::{WARNING, printable};
-use vivace_model::{ErrorKind, UnixNanos, go_duration};
+use vivace_model::{UnixNanos, go_duration};
 use vivace_query::{Caller, QueryError, QueryResult};
 use vivace_summaries::Scope;
 
@@ -65,13 +65,10 @@ impl Context {
         Ok(self.note(answer))
     }
 
-    /// The same for a list whose time range users cannot choose. If the request is only refused because it reaches
-    /// into the time of the remote source, nobody could do anything about the error.
+    /// The same for a list, whose time range users cannot choose.
     pub(super) fn accept_list<T>(&self, answer: QueryResult<T>) -> Result<T, QueryError> {
-        match self.api.engine.check_partial_answer(&self.caller, &answer.warnings) {
-            Err(error) if error.kind() != ErrorKind::Invalid => Err(error),
-            _ => Ok(self.note(answer)),
-        }
+        self.api.engine.check_partial_list(&self.caller, &answer.warnings)?;
+        Ok(self.note(answer))
     }
 
     fn note<T>(&self, answer: QueryResult<T>) -> T {

@@ -30,7 +30,9 @@ use vivace_proto::tempopb::{
     SearchResponse, SearchTagValuesRequest, SearchTagValuesResponse, SearchTagValuesV2Response,
     SearchTagsRequest, SearchTagsResponse, SearchTagsV2Response,
 };
-use vivace_query::{Caller, QueryError, QueryResult, Reports, SeriesRequest, TimeSeries, Warnings, compute};
+use vivace_query::{
+    Caller, Engine, QueryError, QueryResult, Reports, SeriesRequest, TimeSeries, Warnings, compute,
+};
 
 use super::legacy_search::search_of_tags;
 use super::tags::{Subject, TagLookup, unscoped};
@@ -66,7 +68,7 @@ impl StreamingApi {
         let lookup =
             TagLookup { subject: Subject::Scope(scope.clone()), filter, range: seconds(start, end)?, limit };
         let work = async |api: Arc<Api>, caller, reports| lookup.run(&api.engine, &caller, reports).await;
-        Ok(self.stream(route, caller, work, move |found| messages(&scope, found)))
+        Ok(self.stream(route, caller, Engine::check_partial_list, work, move |found| messages(&scope, found)))
     }
 
     fn values<M: Message + 'static>(
@@ -81,7 +83,7 @@ impl StreamingApi {
         let lookup =
             TagLookup { subject: Subject::Tag(tag_name), filter, range: seconds(start, end)?, limit };
         let work = async |api: Arc<Api>, caller, reports| lookup.run(&api.engine, &caller, reports).await;
-        Ok(self.stream(route, caller, work, messages))
+        Ok(self.stream(route, caller, Engine::check_partial_list, work, messages))
     }
 
     fn series<M: Message + 'static>(
@@ -107,14 +109,15 @@ impl StreamingApi {
             adapt_to_grafana(&mut found, api.engine.config());
             Ok(found)
         };
-        Ok(self.stream(route, caller, work, messages))
+        Ok(self.stream(route, caller, Engine::check_partial_answer, work, messages))
     }
 
-    /// Streams the progress reports of `work`, then its result; `messages` converts both.
+    /// Streams the progress reports of `work`, then its result if that passes `check`; `messages` converts both.
     fn stream<T, M, F>(
         &self,
         route: &'static str,
         caller: Caller,
+        check: fn(&Engine, &Caller, &Warnings) -> Result<(), QueryError>,
         work: impl FnOnce(Arc<Api>, Caller, Reports<T>) -> F,
         messages: impl Fn(QueryResult<T>) -> Vec<M> + Send + Sync + 'static,
     ) -> Response<PartStream<M>>
@@ -144,7 +147,7 @@ impl StreamingApi {
         let engine = Arc::clone(&self.0.engine);
         let answer = tenant.run(async move {
             let found = work.await?;
-            engine.check_partial_answer(&caller, &found.warnings)?;
+            check(&engine, &caller, &found.warnings)?;
             let end = end_with_gaps(&found.warnings);
             Ok((cut_answer(found).await?, end))
         });
@@ -190,7 +193,13 @@ impl StreamingQuerier for StreamingApi {
             api.engine.search(&caller, request, reports).await
         };
         let messages = |found| split_traces(search_response(found));
-        Ok(self.stream("/tempopb.StreamingQuerier/Search", caller, work, messages))
+        Ok(self.stream(
+            "/tempopb.StreamingQuerier/Search",
+            caller,
+            Engine::check_partial_answer,
+            work,
+            messages,
+        ))
     }
 
     async fn search_tags(&self, request: Request<SearchTagsRequest>) -> Streamed<SearchTagsResponse> {

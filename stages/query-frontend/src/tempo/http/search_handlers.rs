@@ -452,7 +452,7 @@ async fn find_tags(
     };
 
     let found = lookup.run(&request.api.engine, &request.caller, Reports::none()).await?;
-    request.api.engine.check_partial_answer(&request.caller, &found.warnings)?;
+    request.api.engine.check_partial_list(&request.caller, &found.warnings)?;
     Ok(found)
 }
 

@@ -197,7 +197,8 @@ async fn a_mask_holds_for_traces_of_tempo_and_searches_are_not_passed_on() {
     new.router = new.router.clone().layer(Extension(mask));
     let (spans, message) = counted(&new, &[]).await;
     assert!(spans == 59.0 && message.contains("sees some spans only"), "{spans}: {message}");
-    assert!(!new.get(&path("/api/v2/search/tags", "", 0..6000), &[PARTIAL]).await.text().contains("ancient"));
+    let tags = new.get(&path("/api/v2/search/tags", "", 0..6000), &[]).await;
+    assert!(tags.status == 200 && !tags.text().contains("ancient"), "{tags:?}");
     assert_eq!(new.get(&path("/api/search?limit=500", "{ }", 0..6000), &[]).await.status, 403);
     assert_eq!(new.get("/jaeger/api/v3/services", &[]).await.status, 200, "nobody chooses its range");
     assert_eq!(new.get(&path("/api/search", "{ }", 0..1000), &[]).await.status, 403);
