@@ -12,11 +12,8 @@ use vivace_runtime::{BufferMemory, ConnectionPool, connection_files_max};
 /// Ports always get one N-th of the limit, so that queries cannot keep senders out. That is a quarter of what the
 /// budget leaves to the allocator.
 const CERTAIN_ONE_IN: u64 = 32;
-/// Ports never borrow the last N-th of the budget. The kernel charges their sockets to the container, too.
+/// Ports never borrow the last N-th of the budget, so that small requests need not evict connections.
 const UNBORROWED_ONE_IN: usize = 16;
-
-/// Small requests make connections give back borrowed memory until they have one N-th of the budget.
-const BURST_ONE_IN: usize = 8;
 /// A reservation of this size is that of a large request. Others grow by frames of at most 256 KiB.
 const LARGE_REQUEST_BYTES: usize = 1 << 20;
 
@@ -42,8 +39,8 @@ pub(crate) fn connection_pool(governor: &Arc<Governor>) -> Arc<ConnectionPool> {
 
 /// What connections give back of borrowed memory when a request lacks some.
 ///
-/// A burst of small requests gets only a part. The pages of closed connections are scattered, and leave the process too
-/// late for it, so it would pass the limit. Its senders retry. A large request could never pass like that.
+/// A burst of small requests gets only what connections never borrow, and its senders retry. Evicted senders would
+/// connect again at once, and their pages would leave the process too late. A large request could never pass like that.
 fn repayment(governor: &Governor, lacking: usize) -> usize {
     let budget = governor.shares().budget();
     if lacking >= LARGE_REQUEST_BYTES {
@@ -51,7 +48,7 @@ fn repayment(governor: &Governor, lacking: usize) -> usize {
         return lacking + budget / UNBORROWED_ONE_IN;
     }
     let has_borrowed = governor.used(Part::Connections) > governor.shares().of(Part::Connections).ceiling;
-    let is_burst = governor.used(Part::InFlight) > budget / BURST_ONE_IN;
+    let is_burst = governor.used(Part::InFlight) > budget / UNBORROWED_ONE_IN;
     if has_borrowed && is_burst { 0 } else { lacking }
 }
 
@@ -86,7 +83,7 @@ impl BufferMemory for PortMemory {
         if self.borrows {
             let budget = self.governor.shares().budget();
             let others = self.governor.total() - permit.bytes();
-            let unused = (budget - budget / UNBORROWED_ONE_IN).saturating_sub(others);
+            let unused = budget.saturating_sub(others.max(budget / UNBORROWED_ONE_IN));
             // Only `repayment` takes borrowed memory back.
             let most = unused.max(permit.bytes()).max(self.certain);
             permit.force_resize(bytes.min(most));
@@ -158,13 +155,25 @@ mod tests {
     }
 
     #[test]
+    fn requests_do_not_shrink_what_connections_have_or_may_borrow() {
+        let ports = ports(Some("distributor"), "400MiB", false);
+        let _usual = ports.governor.reserve(Part::InFlight, 16 << 20).unwrap();
+        let borrowed = ports.resize(1 << 30);
+        assert_eq!(borrowed >> 20, 290);
+
+        let mut burst = ports.governor.empty(Part::InFlight);
+        burst.force_resize(16 << 20);
+        assert_eq!(ports.resize(borrowed), borrowed);
+    }
+
+    #[test]
     fn a_burst_of_small_requests_does_not_replace_all_connections() {
         let ports = ports(Some("distributor"), "400MiB", false);
         let governor = &ports.governor;
         ports.resize(200 << 20);
         assert_eq!(repayment(governor, 1000), 1000);
 
-        let _burst = governor.reserve(Part::InFlight, 40 << 20).unwrap();
+        let _burst = governor.reserve(Part::InFlight, 20 << 20).unwrap();
         assert_eq!(repayment(governor, 1000), 0);
         assert!(repayment(governor, 8 << 20) > 8 << 20);
     }

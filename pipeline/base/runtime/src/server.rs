@@ -19,7 +19,9 @@ mod metrics;
 mod observer;
 mod options;
 mod pool;
+mod small_reads;
 mod socket;
+mod turn;
 mod unread;
 
 use std::net::SocketAddr;

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The first bytes of every HTTP/2 connection, and of no other.
-const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(super) const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The longest round trip that is waited for before a connection is closed. A client that has just connected, or has
 /// just got an answer, may send its next request within this time.
@@ -383,6 +383,18 @@ mod tests {
         sleep(S).await;
         activity.received(b"a ping");
         assert_eq!(first_timeout(&activity).await, (9, WaitsFor::Request));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn data_ends_the_silence_of_a_connection_but_a_ping_does_not() {
+        let activity = Activity::new();
+        activity.received(HTTP2_PREFACE);
+        let start = Instant::now();
+        sleep(S).await;
+        activity.received(b"a ping");
+        assert_eq!(activity.silent_since(), Some(start));
+        activity.received(&[0; 1000]);
+        assert_eq!(activity.silent_since(), Some(start + S));
     }
 
     #[tokio::test(start_paused = true)]

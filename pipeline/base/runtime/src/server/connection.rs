@@ -5,17 +5,18 @@
 //! moment.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::ConnectInfo;
 use axum::http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
+use axum::{BoxError, Router};
 use hyper::service::Service;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -212,7 +213,7 @@ impl Connection {
         loop {
             tokio::select! {
                 biased; // what has arrived is read before the connection counts as silent
-                ended = served.as_mut() => {
+                ended = poll_fn(|cx| self.poll_slice(served.as_mut(), cx)) => {
                     if let Err(error) = ended {
                         debug!(server = name, error = &*error as &dyn std::error::Error, "connection failed");
                     }
@@ -266,6 +267,18 @@ impl Connection {
             }
             due = due.min(now + ROUND_TRIP_MAX);
         }
+    }
+
+    /// Lets hyper work once.
+    fn poll_slice(&self, served: Served<'_, '_>, cx: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        let Place { turn, evicted, .. } = &*self.place;
+        // A connection that waits for its turn seems silent, so closing it could cut off a request.
+        if evicted.is_cancelled() || self.stop.is_cancelled() {
+            turn.lock().exempt();
+        }
+        let polled = served.poll(cx);
+        turn.lock().end_slice(cx);
+        polled
     }
 
     /// Until when the connection waits for its client to confirm `GOAWAY`.
@@ -328,7 +341,7 @@ async fn timed_out(activity: &Activity, timeouts: &Timeouts) -> WaitsFor {
 /// Closes the connection gracefully, as far as that is possible without waiting.
 async fn poll_to_end(mut connection: Served<'_, '_>) {
     connection.as_mut().graceful_shutdown();
-    std::future::poll_fn(|cx| {
+    poll_fn(|cx| {
         // How it ended does not matter any more.
         drop(connection.as_mut().poll(cx));
         Poll::Ready(())

@@ -17,6 +17,7 @@ use prometheus_client::metrics::counter::Counter;
 use tokio_util::sync::CancellationToken;
 
 use super::activity::Activity;
+use super::turn::{Turn, Turns};
 
 /// Evicted connections that may still be open before new connections have to wait.
 const CLOSING_MAX: usize = 256;
@@ -52,6 +53,7 @@ pub struct ConnectionPool {
     /// Connections that are not closing, of all ports together.
     open_max: usize,
     closing_max: usize,
+    turns: Turns,
     state: Mutex<State>,
 }
 
@@ -133,7 +135,7 @@ impl ConnectionPool {
     pub fn new(memory: Box<dyn BufferMemory>, files_max: usize) -> Self {
         let closing_max = (files_max / CLOSING_FILES_ONE_IN).clamp(1, CLOSING_MAX);
         let open_max = files_max.saturating_sub(closing_max).max(1);
-        Self { memory, open_max, closing_max, state: Mutex::default() }
+        Self { memory, open_max, closing_max, turns: Turns::new(), state: Mutex::default() }
     }
 
     /// A pool whose memory has no limit.
@@ -199,7 +201,8 @@ impl ConnectionPool {
             evicted: evicted.clone(),
             evictions: evictions.clone(),
         });
-        Ok(Place { pool: Arc::clone(self), number, activity, evicted, is_among_first })
+        let turn = Mutex::new(self.turns.join());
+        Ok(Place { pool: Arc::clone(self), number, activity, evicted, is_among_first, turn })
     }
 
     /// Reserves `bytes` more, as far as that is possible. Returns how many are lacking.
@@ -288,6 +291,8 @@ pub(super) struct Place {
     pub(super) evicted: CancellationToken,
     /// Whether its port had only a few connections.
     pub(super) is_among_first: bool,
+    /// The first connections of a port read without it.
+    pub(super) turn: Mutex<Turn>,
 }
 
 impl Place {

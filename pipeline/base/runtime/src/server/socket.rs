@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::buffers::{Buffers, READ_BUFFER_BYTES};
 use super::handshake::{Stream, TLS_HANDSHAKE};
 use super::pool::Place;
+use super::small_reads::SmallReads;
 
 /// How the responses begin that hyper gives by itself to a large head. They have no body.
 const HEAD_REFUSALS: [&[u8]; 2] = [b"HTTP/1.1 414 ", b"HTTP/1.1 431 "];
@@ -27,10 +28,8 @@ pub(super) struct Socket {
     place: Arc<Place>,
     /// What its place has reserved.
     buffers: Buffers,
-    /// Whether hyper's read buffer may grow beyond what a request's head or a frame needs.
-    reads_much: bool,
-    /// Whether the last read has filled the buffer of HTTP/2, so that other tasks go first.
-    must_yield: bool,
+    /// None for the first connections of a port, whose read buffers may grow.
+    small_reads: Option<SmallReads>,
     /// Called if the first bytes are a TLS handshake. None after the first read.
     on_unexpected_tls: Option<Box<dyn FnOnce() + Send>>,
     /// What is not yet written of the refusal of a head. None if there is no refusal.
@@ -44,21 +43,15 @@ impl Socket {
         buffers: Buffers,
         on_unexpected_tls: Box<dyn FnOnce() + Send>,
     ) -> Self {
-        let reads_much = place.is_among_first;
+        let small_reads = (!place.is_among_first).then(SmallReads::new);
         Self {
             stream,
             place,
             buffers,
-            reads_much,
-            must_yield: false,
+            small_reads,
             on_unexpected_tls: Some(on_unexpected_tls),
             refusal: None,
         }
-    }
-
-    /// Hyper doubles the buffer of HTTP/1 whenever a read fills it, and keeps it while the connection is idle.
-    fn read_bytes_max(&self) -> usize {
-        if self.reads_much || self.buffers.is_http2 { usize::MAX } else { READ_BUFFER_BYTES - 1 }
     }
 
     /// Sends the refusal, and discards the rest of the request. Otherwise a client that still sends gets a reset.
@@ -90,22 +83,18 @@ impl AsyncRead for Socket {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        // HTTP/2 reads all that has arrived before any route can reserve memory for it. So routes get a turn first.
-        if std::mem::take(&mut this.must_yield) {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-
         let offered = buffer.remaining();
         let before = buffer.filled().len();
-        let polled = if offered <= this.read_bytes_max() {
-            Pin::new(&mut this.stream).poll_read(cx, buffer)
-        } else {
-            let mut part = ReadBuf::new(buffer.initialize_unfilled_to(this.read_bytes_max()));
-            let polled = Pin::new(&mut this.stream).poll_read(cx, &mut part);
-            let length = part.filled().len();
-            buffer.advance(length);
-            polled
+        let stream = Pin::new(&mut this.stream);
+        let polled = match &mut this.small_reads {
+            None => stream.poll_read(cx, buffer),
+            Some(small_reads) => {
+                let mut turn = this.place.turn.lock();
+                ready!(turn.poll_may_read(cx));
+                let polled = small_reads.poll_read(stream, cx, buffer);
+                turn.record_read(buffer.filled().len() - before);
+                polled
+            }
         };
 
         let received = &buffer.filled()[before..];
@@ -116,7 +105,6 @@ impl AsyncRead for Socket {
         };
         if !received.is_empty() {
             this.place.activity.received(received);
-            this.must_yield = !this.reads_much && this.buffers.is_http2 && received.len() == offered;
             if let Some(report) = this.on_unexpected_tls.take() {
                 buffers.is_http2 = this.place.activity.is_http2();
                 if received.starts_with(&TLS_HANDSHAKE) {

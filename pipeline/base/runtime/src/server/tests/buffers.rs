@@ -115,6 +115,48 @@ async fn requests_that_stall_after_their_headers_make_room() {
 }
 
 #[tokio::test]
+async fn large_requests_of_all_senders_at_once_evict_none_of_them() {
+    const SENDERS: usize = 200;
+    // Each has 34 KiB. The rest is for the larger buffers of the port's first connections.
+    let options = ServerOptions { routes_reserve_bodies: true, ..limited(SENDERS * 34 + 1024, usize::MAX) };
+    let server = start_with(Router::new().route("/", post(async |body: Bytes| body)), None, options).await;
+    let body: Bytes = (0..=250).cycle().take(50_000).collect();
+
+    let mut connections = JoinSet::new();
+    let mut senders = Vec::new();
+    for _ in 0..SENDERS {
+        let stream = TokioIo::new(TcpStream::connect(server.address).await.unwrap());
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+        connections.spawn(connection);
+        senders.push(sender);
+    }
+    let echoes = senders.iter_mut().map(async |sender| {
+        let request = Request::post("http://x/").body(Body::from(body.clone())).unwrap();
+        let answer = sender.send_request(request).await.unwrap();
+        axum::body::to_bytes(Body::new(answer.into_body()), usize::MAX).await.unwrap()
+    });
+
+    assert!(futures::future::join_all(echoes).await.iter().all(|echo| *echo == body));
+    assert_eq!(evicted(&server), 0);
+}
+
+#[tokio::test]
+async fn large_requests_do_not_enlarge_http1_connections() {
+    const SENDERS: usize = 200;
+    let options = ServerOptions { routes_reserve_bodies: true, ..limited(SENDERS * 24 + 1024, usize::MAX) };
+    let server = start_with(Router::new().route("/", post(async |_: Bytes| "stored")), None, options).await;
+    let request =
+        format!("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 20000\r\n\r\n{}", "x".repeat(20_000));
+
+    let mut senders = Vec::new();
+    for _ in 0..SENDERS {
+        senders.push(client(&server, &request).await);
+        assert_eq!(status(senders.last_mut().unwrap()).await, "200");
+    }
+    assert_eq!(evicted(&server), 0);
+}
+
+#[tokio::test]
 async fn other_work_gets_the_memory_of_idle_connections() {
     let options = limited(1 << 20, usize::MAX);
     let pool = Arc::clone(&options.pool);
