@@ -83,7 +83,9 @@ impl BufferMemory for PortMemory {
         if self.borrows {
             let budget = self.governor.shares().budget();
             let others = self.governor.total() - permit.bytes();
-            let unused = budget.saturating_sub(others.max(budget / UNBORROWED_ONE_IN));
+            let unborrowed = budget / UNBORROWED_ONE_IN;
+            // A burst takes all that is free. Connections may still grow a little, and requests then get less.
+            let unused = budget.saturating_sub(others.saturating_sub(unborrowed).max(unborrowed));
             // Only `repayment` takes borrowed memory back.
             let most = unused.max(permit.bytes()).max(self.certain);
             permit.force_resize(bytes.min(most));
@@ -157,12 +159,12 @@ mod tests {
     #[test]
     fn requests_do_not_shrink_what_connections_have_or_may_borrow() {
         let ports = ports(Some("distributor"), "400MiB", false);
-        let _usual = ports.governor.reserve(Part::InFlight, 16 << 20).unwrap();
+        ports.resize(280 << 20);
+        let mut burst = ports.governor.reserve(Part::InFlight, 30 << 20).unwrap();
         let borrowed = ports.resize(1 << 30);
         assert_eq!(borrowed >> 20, 290);
 
-        let mut burst = ports.governor.empty(Part::InFlight);
-        burst.force_resize(16 << 20);
+        burst.force_resize(64 << 20);
         assert_eq!(ports.resize(borrowed), borrowed);
     }
 
