@@ -221,7 +221,7 @@ impl Connection {
                 }
                 () = evicted.cancelled(), if !was_evicted => was_evicted = true,
                 () = self.stop.cancelled(), if !was_stopped => was_stopped = true,
-                () = sleep_until(due) => {}
+                () = self.sleep_past_turn(due) => {}
             }
 
             let now = Instant::now();
@@ -273,12 +273,16 @@ impl Connection {
     fn poll_slice(&self, served: Served<'_, '_>, cx: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         let Place { turn, evicted, .. } = &*self.place;
         // A connection that waits for its turn seems silent, so closing it could cut off a request.
-        if evicted.is_cancelled() || self.stop.is_cancelled() {
-            turn.lock().exempt();
-        }
+        turn.lock().begin_slice(evicted.is_cancelled() || self.stop.is_cancelled());
         let polled = served.poll(cx);
         turn.lock().end_slice(cx);
         polled
+    }
+
+    /// Waits until `due`, and until the connection has had its turn. Until then, its client may not be late.
+    async fn sleep_past_turn(&self, due: Instant) {
+        sleep_until(due).await;
+        poll_fn(|_| if self.place.turn.lock().is_waiting() { Poll::Pending } else { Poll::Ready(()) }).await;
     }
 
     /// Until when the connection waits for its client to confirm `GOAWAY`.

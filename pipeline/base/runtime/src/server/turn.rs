@@ -39,17 +39,24 @@ impl Turns {
 pub(super) struct Turn {
     queue: PollSemaphore,
     permit: Option<OwnedSemaphorePermit>,
+    /// Whether this slice reads without a turn.
     is_exempt: bool,
-    /// Whether a read of this slice has waited in the queue.
+    /// Whether the last read of this slice has waited in the queue.
     is_waiting: bool,
     slice_bytes: usize,
     slices: usize,
 }
 
 impl Turn {
-    /// From now on, the connection reads without a turn.
-    pub(super) const fn exempt(&mut self) {
-        self.is_exempt = true;
+    /// Whether input may have arrived that the connection could not read yet. The queue wakes its task.
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
+    /// Must precede each poll of the connection.
+    pub(super) const fn begin_slice(&mut self, is_exempt: bool) {
+        self.is_exempt = is_exempt;
+        self.is_waiting = false;
     }
 
     /// Ready if the connection may read now.
@@ -78,7 +85,7 @@ impl Turn {
             self.permit = None;
             self.slices = 0;
         }
-        if !std::mem::take(&mut self.is_waiting) {
+        if !self.is_waiting {
             // That leaves the queue, and passes on a turn that came when hyper no longer wanted to read.
             self.queue = self.queue.clone();
         }
@@ -94,6 +101,7 @@ mod tests {
     /// Polls a connection once. Returns whether it could read these bytes.
     fn slice(turn: &mut Turn, bytes: usize) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
+        turn.begin_slice(false);
         let may_read = turn.poll_may_read(&mut cx).is_ready();
         if may_read {
             turn.record_read(bytes);
@@ -117,6 +125,7 @@ mod tests {
         let (mut readers, mut first, mut second) = crowd();
         assert!(slice(&mut readers[0], 0));
         assert!(!slice(&mut second, 1) && slice(&mut first, 1));
+        assert!(second.is_waiting() && !first.is_waiting());
     }
 
     #[test]
@@ -131,6 +140,7 @@ mod tests {
         let (mut readers, mut first, mut second) = crowd();
         let cx = Context::from_waker(Waker::noop());
         readers[0].end_slice(&cx);
+        first.begin_slice(false);
         first.end_slice(&cx);
         assert!(slice(&mut second, 1));
     }
@@ -139,11 +149,12 @@ mod tests {
     fn even_an_exempt_connection_lets_its_routes_run() {
         let (_readers, mut first, _second) = crowd();
         let mut cx = Context::from_waker(Waker::noop());
-        first.exempt();
+        first.begin_slice(true);
         assert!(first.poll_may_read(&mut cx).is_ready());
         first.record_read(SLICE_BYTES);
         assert!(first.poll_may_read(&mut cx).is_pending());
         first.end_slice(&cx);
-        assert!(slice(&mut first, 1));
+        first.begin_slice(true);
+        assert!(first.poll_may_read(&mut cx).is_ready());
     }
 }
