@@ -15,7 +15,7 @@ const HTTP1_BYTES: usize = 16 << 10;
 const HTTP2_BYTES: usize = 26 << 10;
 /// The keys and buffers of TLS.
 const TLS_BYTES: usize = 6 << 10;
-/// The read buffer of a new connection. Large heads enlarge it for good, as bodies do for the first connections of a port.
+/// The read buffer of a new connection. Large heads enlarge it for good, as do bodies on a port's first connections.
 pub(super) const READ_BUFFER_BYTES: usize = 8 << 10;
 /// The head of each further request of a connection, and the state of its handler.
 const REQUEST_BYTES: usize = 16 << 10;

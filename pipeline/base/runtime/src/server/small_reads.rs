@@ -1,8 +1,8 @@
 //! Gives hyper its input in pieces that fit into its first read buffer, because that buffer never shrinks again.
 //! Owns: the size of a read, and splitting the DATA frames of HTTP/2. Does not own: checking frames (hyper).
 //!
-//! HTTP/1 doubles its buffer whenever a read fills it. HTTP/2 enlarges its buffer for a whole frame, and a server cannot
-//! ask for frames below 16 KiB.
+//! HTTP/1 doubles its buffer whenever a read fills it. HTTP/2 enlarges its buffer for a whole frame, and a server
+//! cannot ask for frames below 16 KiB.
 
 use std::io;
 use std::pin::Pin;
