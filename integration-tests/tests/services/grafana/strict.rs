@@ -49,9 +49,9 @@ pub(crate) fn search(answer: &Value) {
     }
 }
 
-/// An answer of `/api/metrics/query_range`.
+/// An answer of `/api/metrics/query_range`. Data sources that do not know `step` ignore unknown fields in this answer.
 pub(crate) fn range(answer: &Value) {
-    known(answer, &["series", "metrics", "status", "message"]);
+    known(answer, &["series", "metrics", "status", "message", "step"]);
     known(&answer["metrics"], METRICS);
     for series in list(answer, "series") {
         known(series, &["labels", "samples", "exemplars"]);
