@@ -24,7 +24,10 @@ async fn a_message_names_an_attribute_without_its_value_and_quotes_an_error_with
 
     assert!(!message.to_string().contains("hunter"), "{message}");
     let cause = message["cause"].as_str().unwrap();
-    assert!(cause.contains("Pwd=*** in use") && cause.contains("one value of customer.name"), "{cause}");
+    assert!(
+        cause.contains("the string Pwd=*** (") && cause.contains("one value of customer.name"),
+        "{cause}"
+    );
 }
 
 #[tokio::test]
