@@ -1,7 +1,7 @@
 //! `vivace`: the only binary. Without a command it runs every stage in one process, on an embedded log and a local
 //! folder; with the name of a stage it runs that one, on Kafka and a bucket.
 //! Owns: the command line, wiring stages to log, store and each other, the order of start and stop.
-//! Does not own: what any stage does, administration (`pipeline/admin/`).
+//! Does not own: what any stage does, administration (`apps/commands/`, `apps/service/`).
 
 mod access;
 mod demo;

@@ -1,6 +1,7 @@
 //! The layers of crates, from `ARCHITECTURE.md`: a crate uses only those of layers below its own. So a stage never uses
 //! a stage, and TraceQL never uses storage. Dependencies of tests are free.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde::Deserialize;
@@ -50,20 +51,33 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-bench", "vivace-workspace-hack"],
 ];
 
-/// The folders of `pipeline/`, lowest first.
-const FOLDERS: [&str; 8] = ["base", "formats", "traceql", "store", "read", "access", "insights", "admin"];
+/// The folders of the product, lowest first. A crate uses no crate of a later folder.
+const FOLDERS: [&str; 10] = [
+    "pipeline/base/",
+    "pipeline/formats/",
+    "pipeline/traceql/",
+    "pipeline/store/",
+    "pipeline/read/",
+    "pipeline/access/",
+    "pipeline/insights/",
+    "pipeline/admin/",
+    "stages/",
+    "apps/",
+];
 
 /// What `cargo metadata` prints.
 #[derive(Deserialize)]
 struct Metadata {
     packages: Vec<Package>,
+    workspace_root: PathBuf,
 }
 
 /// A crate of the workspace.
 #[derive(Deserialize)]
 pub(crate) struct Package {
     pub(crate) name: String,
-    manifest_path: String,
+    /// Relative to the root of the workspace.
+    manifest_path: PathBuf,
     dependencies: Vec<Dependency>,
 }
 
@@ -76,18 +90,18 @@ struct Dependency {
 
 impl Package {
     fn uses(&self, other: &Self) -> bool {
-        self.dependencies.iter().any(|dependency| dependency.name == other.name && dependency.kind.is_none())
+        self.dependencies
+            .iter()
+            .any(|dependency| dependency.name == other.name && dependency.kind.as_deref() != Some("dev"))
     }
 
     fn layer(&self) -> Option<usize> {
         LAYERS.iter().position(|crates| crates.contains(&self.name.as_str()))
     }
 
-    /// Its place in [`FOLDERS`]; none outside of `pipeline/`.
+    /// Its place in [`FOLDERS`]; none for `proto`, the benchmarks and the crates of tests.
     fn folder(&self) -> Option<usize> {
-        let (_, path) = self.manifest_path.rsplit_once("/pipeline/")?;
-        let (folder, _) = path.split_once('/')?;
-        FOLDERS.iter().position(|name| *name == folder)
+        FOLDERS.iter().position(|folder| self.manifest_path.starts_with(folder))
     }
 }
 
@@ -96,7 +110,13 @@ pub(crate) fn packages() -> Vec<Package> {
     let output = Command::new(env!("CARGO")).args(arguments).current_dir(ROOT).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    serde_json::from_slice::<Metadata>(&output.stdout).unwrap().packages
+    let mut metadata: Metadata = serde_json::from_slice(&output.stdout).unwrap();
+    for package in &mut metadata.packages {
+        package.manifest_path =
+            package.manifest_path.strip_prefix(&metadata.workspace_root).unwrap().to_owned();
+    }
+
+    metadata.packages
 }
 
 /// The crates without a layer, and those that use a crate of a layer or a folder that they must not.
@@ -116,10 +136,8 @@ pub(crate) fn violations(packages: &[Package]) -> Vec<String> {
             } else if let (Some(folder), Some(used_folder)) = (package.folder(), used.folder())
                 && used_folder > folder
             {
-                found.push(format!(
-                    "{name} must not use {}, which is in {}/",
-                    used.name, FOLDERS[used_folder]
-                ));
+                found
+                    .push(format!("{name} must not use {}, which is in {}", used.name, FOLDERS[used_folder]));
             }
         }
     }
@@ -133,7 +151,7 @@ mod tests {
 
     fn package(folder: &str) -> Package {
         let (_, name) = folder.rsplit_once('/').unwrap();
-        let manifest_path = format!("/vivace/{folder}/Cargo.toml");
+        let manifest_path = PathBuf::from(folder).join("Cargo.toml");
         Package { name: format!("vivace-{name}"), manifest_path, dependencies: Vec::new() }
     }
 
@@ -165,7 +183,22 @@ mod tests {
     #[test]
     fn a_use_of_a_higher_folder_is_found() {
         assert_eq!(found("pipeline/store/log", "pipeline/base/model", None), "");
-        assert!(found("pipeline/formats/input", "pipeline/store/log", None).ends_with("which is in store/"));
+        assert!(
+            found("pipeline/formats/input", "pipeline/store/log", None)
+                .ends_with("which is in pipeline/store/")
+        );
+    }
+
+    #[test]
+    fn a_library_that_uses_a_stage_or_an_app_is_found() {
+        assert_eq!(found("apps/commands", "apps/cli", None), "");
+        assert_eq!(found("apps/commands", "stages/compactor", None), "");
+        assert_eq!(
+            found("pipeline/admin/commands", "apps/cli", None),
+            "vivace-commands must not use vivace-cli, which is in apps/"
+        );
+        assert!(found("pipeline/admin/commands", "apps/cli", Some("build")).ends_with("which is in apps/"));
+        assert!(found("pipeline/admin/commands", "stages/compactor", None).ends_with("which is in stages/"));
     }
 
     #[test]

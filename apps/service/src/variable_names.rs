@@ -93,7 +93,7 @@ mod tests {
     impl SettingNames {
         /// The real names: a test of the binary compares this page with its settings.
         pub(crate) fn of_manual() -> Self {
-            let page = include_str!("../../../../docs/reference/settings.md");
+            let page = include_str!("../../../docs/reference/settings.md");
             let names = page.lines().filter_map(|line| line.strip_prefix("- `")?.split_once('='));
             Self { all: names.map(|(name, _)| name.to_owned()).collect(), refuse_unknown: refuse_one_typo }
         }
