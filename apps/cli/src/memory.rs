@@ -1,6 +1,5 @@
 //! How much memory a command may take for traces, so that it refuses one instead of being killed.
 
-use std::path::Path;
 use std::sync::LazyLock;
 
 use anyhow::{Result, anyhow};
@@ -27,7 +26,7 @@ const TRACE_FIELD: u32 = 1;
 /// The limit that a server would have here, or that of `ulimit` if it is lower.
 static LIMIT: LazyLock<u64> = LazyLock::new(|| {
     let setting = std::env::var("VIVACE_MEMORY_LIMIT").ok().and_then(|size| size.parse().ok());
-    let limit = Limit::detect(setting.unwrap_or(ByteSize(0)), Path::new("/"));
+    let limit = Limit::detect(setting.unwrap_or(ByteSize(0)));
     let of_process =
         [Resource::Data, Resource::As].into_iter().filter_map(|resource| getrlimit(resource).current);
     of_process.map(|bytes| bytes / ADDRESS_SPACE_FACTOR).fold(limit.bytes.0, u64::min)

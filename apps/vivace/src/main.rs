@@ -52,7 +52,7 @@ use vivace_cli::{
     CODE_PARTIAL, ClientCommand, PartlyDone, fitted_help, print, print_error, tempo_comparison,
 };
 use vivace_operate::explain;
-use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry};
+use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry, without_url_secrets};
 use vivace_service::{AccessCommand, ServiceCommand};
 
 use crate::operator::OperatorCommand;
@@ -169,27 +169,20 @@ fn main() -> ExitCode {
         Err(message) => return show_usage(&with_tip(message)),
     };
     let failure = command.failure();
-    let log = match LogWriter::stderr() {
-        Ok(log) => log,
-        Err(error) => {
-            print_error(&format!("vivace: no thread for the log: {error}"));
-            return failure;
-        }
-    };
-    match start(command, &log) {
-        Ok(code) => {
-            log.flush();
-            code
-        }
+    let (log, log_thread) = LogWriter::stderr();
+    let code = match start(command, &log) {
+        Ok(code) => code,
         Err(error) => {
             let (message, code) = match error.chain().find_map(|cause| cause.downcast_ref::<PartlyDone>()) {
                 Some(left_out) => (left_out.to_string(), CODE_PARTIAL.into()),
                 None => (explain(error.as_ref()), failure),
             };
-            log.last_word(&format!("vivace: {message}"));
+            log.print(&format!("vivace: {}", without_url_secrets(&message)));
             code
         }
-    }
+    };
+    log_thread.finish();
+    code
 }
 
 /// Replaces clap's guess where a similar spelling leads to the wrong command.
@@ -282,7 +275,6 @@ fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
     }
     let own_traces = own_traces(&command, &settings);
     init_telemetry(&settings.telemetry, log, own_traces.as_ref())?;
-    settings::warn_of_retired(&Environment::of_process());
     let runtime = tokio::runtime::Runtime::new().context("failed to start the async runtime")?;
     if let Command::Admin(AdminCommand::Operate(task)) = command {
         let ended = runtime.block_on(operator::run(task, &settings));

@@ -3,7 +3,6 @@
 //! Does not own: the demands of a stage (its file in `stages/`), the accounting (`vivace_memory`), how stages react to
 //! a shortage.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use tracing::info;
@@ -30,7 +29,7 @@ const CONNECTIONS: Demand =
 
 /// The governor of a process that runs these stages, and the settings that fit into its limit.
 pub(crate) fn share_out(mut settings: Settings, stages: &[&StageSpec]) -> (Settings, Arc<Governor>) {
-    let limit = Limit::detect(settings.memory.limit, Path::new("/"));
+    let limit = Limit::detect(settings.memory.limit);
     let demands = demands(&settings, stages, limit);
     let mut shares = Shares::new(limit, &demands);
     // Both merges and queries decode.

@@ -39,10 +39,6 @@ use crate::settings::Settings;
 /// How often the bucket is asked for what users have set in other processes. Each time is one GET request.
 const STORED_EVERY: Duration = Duration::from_secs(60);
 
-/// The warning for a file whose meaning changes with an upgrade or a rollback.
-const NESTED_DEFAULTS: &str = "`overrides.defaults` applies to all tenants, but releases up to 0.5 take it for a \
-    tenant. Move it to `defaults` at the top of the file";
-
 /// Where limits come from.
 #[derive(Debug)]
 pub(crate) struct LimitSources {
@@ -59,8 +55,6 @@ pub(crate) struct OverridesFile {
     overrides: Overrides,
     /// Keys of Tempo that mean nothing here.
     unused: BTreeSet<String>,
-    /// Its defaults are in `overrides.defaults`, as in Tempo's configuration.
-    has_nested_defaults: bool,
 }
 
 impl LimitSources {
@@ -178,13 +172,10 @@ impl OverridesFile {
         for (name, own) in entries(&overrides) {
             check(own).map_err(|problem| format!("{name}: {problem}"))?;
         }
-        let has_nested_defaults = file.pointer("/overrides/defaults").is_some()
-            && overrides.tenants.keys().all(|tenant| tenant.as_str() != "defaults");
-        Ok(Self { overrides, unused, has_nested_defaults })
+        Ok(Self { overrides, unused })
     }
 
-    /// What to say about retentions of zero. Earlier releases kept those traces for ever, and an update must not delete
-    /// them.
+    /// What to say about retentions of zero. They delete nothing, unlike in Tempo.
     fn zero_retention(&self) -> Option<String> {
         let zero = entries(&self.overrides)
             .filter(|(_, own)| own.compaction.block_retention == Some(Duration::ZERO));
@@ -200,9 +191,6 @@ impl OverridesFile {
     fn warnings(&self, settings: &TenantLimits, has_tenants: bool) -> Vec<String> {
         let mut warnings = ineffective::warnings(settings, &self.overrides, has_tenants);
         warnings.extend(self.zero_retention());
-        if self.has_nested_defaults {
-            warnings.push(NESTED_DEFAULTS.to_owned());
-        }
         warnings
     }
 

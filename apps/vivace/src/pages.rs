@@ -145,7 +145,7 @@ fn all_metrics() -> BTreeMap<String, Registered> {
     let _freed = FreedPages::new(&governor, &shared);
     let mut registry = shared.lock();
     registry.register_collector(Box::new(MemoryCollector::new(governor, memory::allocator_stats)));
-    LogWriter::stderr().unwrap().register(&mut registry);
+    LogWriter::stderr().0.register(&mut registry);
     for name in ["vivace_overrides", "vivace_user_overrides"] {
         Watched::fixed(Limits::default()).register(&mut registry, name);
     }

@@ -5,12 +5,11 @@ pub(crate) mod sections;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use reqwest::Url;
-use tracing::warn;
 use vivace_block::ReaderConfig;
 use vivace_disk::DiskLimit;
 use vivace_log::{KafkaConfig, LocalConfig, LogConfig, TopicsConfig};
@@ -25,19 +24,6 @@ use crate::access;
 use crate::overrides::LimitsConfig;
 use crate::own_traces::OwnTracesConfig;
 use crate::tls::TlsConfig;
-
-/// Settings of releases that have no effect any more, and why. They stay here for ever: an unknown one stops a process.
-const RETIRED: &[(&str, &str)] = &[(
-    "VIVACE_INGESTER_RECORD_BYTES_MAX",
-    "ingesters take every record of the log; VIVACE_DISTRIBUTOR_RECORD_BYTES_MAX limits their size",
-)];
-
-/// Logs the retired settings that are set.
-pub(crate) fn warn_of_retired(environment: &Environment) {
-    for (variable, reason) in RETIRED.iter().filter(|(variable, _)| environment.value(variable).is_some()) {
-        warn!("{variable} has no effect any more: {reason}");
-    }
-}
 
 settings! {
     /// Settings of the process as a whole.
@@ -147,7 +133,6 @@ impl Settings {
         environment.refuse_empty("VIVACE_DATA_DIR")?;
         environment.leave_out(vivace_cli::ENDPOINT_VARIABLE);
         environment.leave_out(vivace_cli::TOKEN_VARIABLE);
-        RETIRED.iter().for_each(|(variable, _)| environment.leave_out(variable));
         name_by_prefix(&mut environment);
         let mut settings = Self::read(&mut environment)?;
         if environment.value("VIVACE_INGESTER_MEMORY_BYTES_MAX").is_none() {
@@ -163,7 +148,7 @@ impl Settings {
     /// An ingester that seals its blocks early for lack of memory causes more merges. A machine's memory is shared
     /// with other programs, so only a limit of this process counts.
     fn grow_ingester_memory(&mut self) {
-        let limit = Limit::detect(self.memory.limit, Path::new("/"));
+        let limit = Limit::detect(self.memory.limit);
         if matches!(limit.source, LimitSource::Setting | LimitSource::Cgroup) {
             let memory = &mut self.ingester.memory_bytes_max;
             memory.0 = memory.0.max(limit.bytes.0 / 3);

@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 use vivace_integration_tests::{Vivace, VivaceOptions, bounded, eventually};
@@ -43,7 +44,8 @@ async fn a_query_is_a_trace_that_causes_no_others_through_a_collector() {
         let vivace = Vivace::prepare(VivaceOptions::embedded().partitions(1)).expect("free ports");
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let endpoint = format!("http://{}", listener.local_addr().expect("it listens"));
-        let collector = Routes::new(TraceServiceServer::new(Collector(vivace.otlp_grpc())));
+        let service = TraceServiceServer::new(Collector(vivace.otlp_grpc()));
+        let collector = Routes::new(service.accept_compressed(CompressionEncoding::Gzip));
         let mut running = JoinSet::new();
         running.spawn(async { axum::serve(listener, collector.into_axum_router()).await });
         check(vivace, endpoint).await.expect("one trace");

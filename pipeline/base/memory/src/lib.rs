@@ -6,7 +6,6 @@
 //! [`Permit::force_resize`], which corrects an estimate, may exceed the budget; then nothing is granted until use is
 //! below it again.
 
-mod cgroup;
 mod config;
 mod counted_cache;
 mod exhausted;

@@ -53,7 +53,9 @@ pub use server::{
     route_paths,
 };
 pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
-pub use telemetry::{LogFormat, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry};
+pub use telemetry::{
+    LogFormat, LogThread, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry,
+};
 pub use tls::{ClientCertificates, Tls, TlsOptions};
 pub use watched::{Watched, WatchedError, read_file};
 pub use yaml::{YamlError, from_yaml};

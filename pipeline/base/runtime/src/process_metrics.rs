@@ -1,57 +1,67 @@
-//! Metrics of the process from the operating system, with the standard names of Prometheus clients. Read from Linux's
-//! /proc at each scrape; absent on other systems. Also the number of busy query threads.
+//! Metrics of the process from the operating system, with the standard names of Prometheus clients. They are read at
+//! each scrape. Also the number of busy query threads.
 
-use std::fmt;
-use std::fs;
+use std::{fmt, fs};
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-
+use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessesToUpdate, System};
 use vivace_compute::ComputeThreads;
-
-/// Clock ticks per second in /proc: 100 on every Linux that Rust's standard library runs on.
-const TICKS: f64 = 100.0;
 
 /// Encodes the metrics of this process.
 #[derive(Debug)]
 pub(crate) struct ProcessCollector;
 
 impl Collector for ProcessCollector {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let mut gauge = |name: &str, help: &str, value: Option<f64>| match value {
-            Some(value) => encode(&mut encoder, name, help, &ConstGauge::new(value)),
-            None => Ok(()),
-        };
-        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        let kib = |key: &str| field(&status, key).map(|kib| kib * 1024.0);
-        gauge("process_resident_memory_bytes", "Memory in use", kib("VmRSS:"))?;
-        gauge("process_resident_memory_peak_bytes", "Most memory ever in use", kib("VmHWM:"))?;
-        gauge("process_virtual_memory_bytes", "Address space in use", kib("VmSize:"))?;
-        gauge("process_threads", "Threads", field(&status, "Threads:"))?;
-        gauge("process_open_fds", "Open file descriptors", open_files())?;
-        gauge("process_max_fds", "Most file descriptors that may be open", open_files_max())?;
-        gauge("process_start_time_seconds", "Start, in seconds since 1970-01-01 UTC", start_time(&stat))?;
-        let busy = ComputeThreads::of_process().busy() as f64;
-        gauge("vivace_query_threads_busy", "Threads that compute answers of queries", Some(busy))?;
-        match cpu_seconds(&stat) {
-            // OpenMetrics adds _total to counters itself.
-            Some(seconds) => {
-                let help = "CPU time used, user and system, in seconds";
-                encode(&mut encoder, "process_cpu_seconds", help, &ConstCounter::new(seconds))
-            }
-            None => Ok(()),
-        }
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let busy = ConstGauge::new(ComputeThreads::of_process().busy() as f64);
+        encode(&mut encoder, "vivace_query_threads_busy", "Threads that compute answers of queries", &busy)?;
+
+        let figures = ProcessRefreshKind::nothing().with_memory().with_cpu();
+        with_process(figures, |process| encode_process(&mut encoder, process)).unwrap_or(Ok(()))
     }
 }
 
-/// The memory of this process that the kernel counts; none on other systems.
+/// The memory of this process that the kernel counts; none if the system does not tell.
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
-    let kibibytes = field(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")?;
-    Some((kibibytes as u64) << 10)
+    with_process(ProcessRefreshKind::nothing().with_memory(), Process::memory)
+}
+
+/// Reads these figures of this process, and passes them to `read`.
+fn with_process<T>(figures: ProcessRefreshKind, read: impl FnOnce(&Process) -> T) -> Option<T> {
+    let pid = Pid::from_u32(std::process::id());
+    let mut system = System::new().ok()?;
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, figures.without_tasks());
+    system.process(pid).map(read)
+}
+
+fn encode_process(encoder: &mut DescriptorEncoder<'_>, process: &Process) -> fmt::Result {
+    // The library knows no peak, and counts threads only by reading each of them.
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak = field(&status, "VmHWM:").map(|kibibytes| kibibytes << 10);
+    let open_files = process.open_files().map(|count| count as u64);
+    let open_files_max = process.open_files_limit().map(|count| count as u64);
+
+    for (name, help, value) in [
+        ("process_resident_memory_bytes", "Memory in use", Some(process.memory())),
+        ("process_resident_memory_peak_bytes", "Most memory ever in use", peak),
+        ("process_virtual_memory_bytes", "Address space in use", Some(process.virtual_memory())),
+        ("process_threads", "Threads", field(&status, "Threads:")),
+        ("process_open_fds", "Open file descriptors", open_files),
+        ("process_max_fds", "Most file descriptors that may be open", open_files_max),
+        ("process_start_time_seconds", "Start, in seconds since 1970-01-01 UTC", Some(process.start_time())),
+    ] {
+        if let Some(value) = value {
+            encode(encoder, name, help, &ConstGauge::new(value as f64))?;
+        }
+    }
+
+    // OpenMetrics adds _total to counters itself.
+    let cpu_seconds = ConstCounter::new(process.accumulated_cpu_time() as f64 / 1000.0);
+    encode(encoder, "process_cpu_seconds", "CPU time used, user and system, in seconds", &cpu_seconds)
 }
 
 fn encode(
@@ -64,32 +74,9 @@ fn encode(
 }
 
 /// The number behind a key of a file of `key: number unit` lines.
-fn field(text: &str, key: &str) -> Option<f64> {
+fn field(text: &str, key: &str) -> Option<u64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(key))?;
     rest.split_whitespace().next()?.parse().ok()
-}
-
-/// The n-th field of /proc/self/stat, counted from 1 as its manual does. The second may hold anything in brackets.
-fn stat_field(stat: &str, index: usize) -> Option<f64> {
-    let (_, rest) = stat.rsplit_once(')')?;
-    rest.split_whitespace().nth(index - 3)?.parse().ok()
-}
-
-fn cpu_seconds(stat: &str) -> Option<f64> {
-    Some((stat_field(stat, 14)? + stat_field(stat, 15)?) / TICKS)
-}
-
-fn start_time(stat: &str) -> Option<f64> {
-    let booted = field(&fs::read_to_string("/proc/stat").ok()?, "btime")?;
-    Some(booted + stat_field(stat, 22)? / TICKS)
-}
-
-fn open_files() -> Option<f64> {
-    Some(fs::read_dir("/proc/self/fd").ok()?.count() as f64)
-}
-
-fn open_files_max() -> Option<f64> {
-    field(&fs::read_to_string("/proc/self/limits").ok()?, "Max open files")
 }
 
 #[cfg(test)]
@@ -98,15 +85,6 @@ mod tests {
     use prometheus_client::registry::Registry;
 
     use super::*;
-
-    #[test]
-    fn fields_are_found() {
-        assert_eq!(field("VmSize:\t  10 kB\nVmRSS:\t   2048 kB\n", "VmRSS:"), Some(2048.0));
-        assert_eq!(field("VmRSS: lots\n", "VmRSS:"), None);
-        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 1 2 3 4 150 50 0 0 20 0 9 0 4242 1 1";
-        assert_eq!(cpu_seconds(stat), Some(2.0));
-        assert_eq!(stat_field(stat, 22), Some(4242.0));
-    }
 
     #[test]
     #[cfg(target_os = "linux")]
@@ -119,6 +97,8 @@ mod tests {
             "process_cpu_seconds_total",
             "process_resident_memory_bytes",
             "process_resident_memory_peak_bytes",
+            "process_virtual_memory_bytes",
+            "process_threads",
             "process_open_fds",
             "process_max_fds",
             "process_start_time_seconds",
@@ -126,5 +106,8 @@ mod tests {
         ] {
             assert!(page.lines().any(|line| line.starts_with(&format!("{name} "))), "{name} in {page}");
         }
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        let ratio = resident_bytes().unwrap() as f64 / (field(&status, "VmRSS:").unwrap() << 10) as f64;
+        assert!((0.1..10.0).contains(&ratio), "it is in bytes: {ratio}");
     }
 }

@@ -18,27 +18,13 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt};
 use vivace_compute::SettingError;
 
-pub use self::writer::LogWriter;
+pub use self::writer::{LogThread, LogWriter};
 use crate::OwnTraces;
 
 /// Hides the store client's own lines about retries: dozens per second while the store is down. `Dependency` logs once
 /// that the store does not answer. The library of MCP would log several lines for each request. The configured level
 /// can override this.
 const QUIET: &str = "object_store=error,rmcp=off";
-/// Crates of earlier releases, each with a crate that has some of its code now, and so inherits its log level.
-const MOVED: &[(&str, &str)] = &[
-    ("vivace_query_frontend", "vivace_query"),
-    ("vivace_query_frontend", "vivace_endpoint"),
-    ("vivace_query_frontend", "vivace_incidents"),
-    ("vivace_query_frontend", "vivace_saved_views"),
-    ("vivace_query_frontend", "vivace_suggestions"),
-    ("vivace_analysis", "vivace_incidents"),
-    ("vivace_analysis", "vivace_suggestions"),
-    ("vivace_build", "vivace_block_builder"),
-    ("vivace_block", "vivace_compaction"),
-    ("vivace_merge", "vivace_compaction"),
-    ("vivace_counts", "vivace_rollups"),
-];
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// How log lines look.
@@ -99,11 +85,7 @@ impl TelemetryConfig {
     }
 
     fn filter(&self) -> EnvFilter {
-        let inherited = self.log_level.split(',').flat_map(|directive| {
-            let (target, level) = directive.trim().split_once('=').unwrap_or_default();
-            MOVED.iter().filter(move |(old, _)| *old == target).map(move |(_, new)| format!("{new}={level},"))
-        });
-        EnvFilter::new(format!("{QUIET},{}{}", inherited.collect::<String>(), self.log_level))
+        EnvFilter::new(format!("{QUIET},{}", self.log_level))
     }
 }
 
@@ -129,8 +111,9 @@ pub fn init_telemetry(
     traces: Option<&OwnTraces>,
 ) -> Result<(), TelemetryError> {
     config.validate().map_err(TelemetryError::Level)?;
+    let writer = writer.clone();
     let lines = fmt::layer()
-        .with_writer(writer.clone())
+        .with_writer(move || writer.clone())
         .with_ansi(config.log_format == LogFormat::Text && has_colors(&std::io::stderr()));
     let lines = match config.log_format {
         LogFormat::Text => lines.boxed(),
@@ -169,15 +152,6 @@ fn allows_colors(is_terminal: bool, no_color: Option<&OsStr>, term: Option<&OsSt
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_log_level_follows_code_that_moved_to_another_crate() {
-        let config = TelemetryConfig {
-            log_level: "warn,vivace_query_frontend=debug".into(),
-            ..TelemetryConfig::default()
-        };
-        assert!(config.filter().to_string().contains("vivace_query=debug"));
-    }
 
     #[test]
     fn levels_are_checked() {

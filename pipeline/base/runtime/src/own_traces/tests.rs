@@ -12,6 +12,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
 };
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
+use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::transport::Endpoint;
@@ -152,7 +153,7 @@ async fn a_receiver_that_takes_no_spans_is_named_with_its_setting() {
         ended = traces.run(receiver, CancellationToken::new()) => panic!("it ended: {ended:?}"),
         said = said => said,
     };
-    assert!(said.contains("SETTING http://a:4318 did not take spans: "), "{said}");
+    assert!(said.contains("SETTING http://a:4318 did not take spans by OTLP over gRPC"), "{said}");
     assert!(said.ends_with("nobody is there"), "{said}");
 }
 
@@ -179,7 +180,8 @@ async fn sending_spans_to_ourselves_makes_no_new_ones() {
     let traces = own_traces(1.0, connect);
     let _recording = record(&traces);
     let (to, mut received) = mpsc::channel(9);
-    let router = traced(Routes::new(TraceServiceServer::new(Receiver(to))).into_axum_router());
+    let service = TraceServiceServer::new(Receiver(to)).accept_compressed(CompressionEncoding::Gzip);
+    let router = traced(Routes::new(service).into_axum_router());
     let server =
         Server::new("otlp", listener, router, ServerOptions::default(), ConnectionMetrics::default());
     let (stop, mut servers) = (CancellationToken::new(), JoinSet::new());
