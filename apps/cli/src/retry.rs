@@ -3,9 +3,10 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use backon::BackoffBuilder;
 use tokio::time::{Instant, sleep};
 use vivace_api::{ApiError, Response};
-use vivace_model::Backoff;
+use vivace_model::backoff;
 
 use crate::progress::Progress;
 
@@ -28,7 +29,8 @@ impl<'a> Retry<'a> {
         &self,
         send: impl AsyncFn() -> Result<Response, ApiError>,
     ) -> Result<Response, ApiError> {
-        let (started, mut delays) = (Instant::now(), Backoff::until_success());
+        let started = Instant::now();
+        let mut delays = backoff::UNTIL_SUCCESS.build();
         loop {
             let result = send().await;
             let response = result.as_ref().ok();

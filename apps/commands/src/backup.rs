@@ -5,10 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::sleep;
 use vivace_cli::{PartlyDone, print, print_error};
 use vivace_model::quantity::bytes;
-use vivace_model::{Backoff, Clock, Random, SystemClock, UnixNanos, counted};
+use vivace_model::{Clock, Random, SystemClock, UnixNanos, backoff, counted};
 use vivace_operate::backup::{Backup, Copier, Created, Destination, Keep, LastBackup};
 use vivace_operate::commands::{self, HostResult};
 use vivace_operate::installation::InstallationId;
@@ -22,7 +23,8 @@ use crate::transfer::{describe, describe_loss, open_site, warn_of, with_progress
 use crate::wording::explain;
 
 /// Pauses of a schedule after failed backups.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_hours(1));
+const RETRY_PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_secs(5), Duration::from_hours(1));
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
@@ -62,7 +64,7 @@ async fn repeat(location: &Location, keep: Keep, every: Duration, settings: &Com
     }
 
     let random = Random::from_system();
-    let mut pauses = Backoff::new(RETRY_PAUSES.0, RETRY_PAUSES.1);
+    let mut pauses = RETRY_PAUSES.build();
     loop {
         let next = sleep(every);
         let outcome = Box::pin(back_up(location, keep, settings)).await;
@@ -72,9 +74,9 @@ async fn repeat(location: &Location, keep: Keep, every: Duration, settings: &Com
 
         // Damage is still there a moment later.
         if outcome.is_err_and(|error| !error.is::<PartlyDone>()) {
-            sleep(pauses.next_with_jitter(&random).min(every)).await;
+            sleep(backoff::next_jittered(&mut pauses, &random).min(every)).await;
         } else {
-            pauses = Backoff::new(RETRY_PAUSES.0, RETRY_PAUSES.1);
+            pauses = RETRY_PAUSES.build();
             next.await;
         }
     }

@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use backon::{BackoffBuilder, ExponentialBuilder};
 use object_store::ObjectStore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_log::{SharedLog, TopicsConfig};
-use vivace_model::{Backoff, causes};
+use vivace_model::{backoff, causes};
 use vivace_operate::installation::{
     InstallationRole, ROLL_CALL_WAIT_MAX, Site, Standing, admit, answer_roll_calls, refuse_conflict,
     refuse_unmoved_log,
@@ -31,7 +32,7 @@ use crate::start_gates::Gate;
 use crate::store_check::{ANSWER_WAIT, check_store, refuse_unfit, refuse_unusable};
 
 /// Pauses between the checks of a start whose bucket does not answer, or has no claim yet.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
+const PAUSES: ExponentialBuilder = backoff::exponential(Duration::from_millis(200), Duration::from_secs(5));
 
 /// Returns whether the store has answered.
 pub(crate) async fn before_log(
@@ -145,7 +146,7 @@ impl Admission {
 
     /// Repeats the check until its result is final. Opens the gate as soon as nothing speaks against that.
     async fn repeat(&self, gate: &Gate) -> Result<(), AdminError> {
-        let mut pauses = PAUSES;
+        let mut pauses = PAUSES.build();
         let log_lines = LogThrottle::every_minute();
         loop {
             match self.attempt().await {
@@ -168,7 +169,7 @@ impl Admission {
                     self.report.not_ready(problem);
                 }
             }
-            sleep(pauses.next_with_jitter(&self.site.bucket.random)).await;
+            sleep(backoff::next_jittered(&mut pauses, &self.site.bucket.random)).await;
         }
     }
 }

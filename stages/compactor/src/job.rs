@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use backon::BackoffBuilder;
 use futures::{FutureExt, StreamExt, stream};
 use tokio::sync::SemaphorePermit;
 use tokio::time::sleep;
@@ -21,7 +22,7 @@ use crate::fail_points;
 use crate::metrics::JobStatus;
 use crate::output_writer::{OutputWriter, WrittenOutputs, drop_files};
 use crate::plan::Job;
-use crate::shared::{Backoff, Shared};
+use crate::shared::{RETRY_PAUSES, Shared};
 
 /// Merges of a batch that run concurrently, as far as their memory allows.
 const MERGES_AT_ONCE: usize = 16;
@@ -152,14 +153,15 @@ impl JobRunner<'_> {
         known: &PartitionState,
         body: &mut (dyn FnMut(&PartitionState) -> Option<EntryBody> + Send),
     ) -> Result<Appended, LedgerError> {
-        let (stop, mut backoff) = (self.stop, Backoff::new());
+        let stop = self.stop;
+        let mut pauses = RETRY_PAUSES.build();
         let retry = |error: &LedgerError| {
             let is_retried = !matches!(error, LedgerError::ConditionIgnored);
             if is_retried {
                 warn!(partition = %known.partition(), error = causes(error), "cannot append to the ledger, retrying");
             }
 
-            let wait = sleep(backoff.next(self.shared));
+            let wait = sleep(self.shared.retry_pause(&mut pauses));
             async move { is_retried && stop.run_until_cancelled(wait).await.is_some() }
         };
         self.chain.append_to_newest(known, self.shared.random(), body, retry).boxed().await

@@ -5,17 +5,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
 use vivace_log::Notification;
-use vivace_model::{Backoff, Partition};
+use vivace_model::{Partition, backoff};
 
 use crate::error::causes;
 use crate::shared::Shared;
 
 /// Pauses after failures in a row. They grow long, because each refusal may cost a new client of Kafka.
-const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
+const PAUSES: ExponentialBuilder = backoff::exponential(Duration::from_secs(1), Duration::from_mins(10));
 
 /// Sends a notification whenever the number of the newest entry changes, until its sender is dropped.
 pub(crate) async fn send_notifications(
@@ -24,7 +25,7 @@ pub(crate) async fn send_notifications(
     mut newest: watch::Receiver<u64>,
 ) {
     let (log, topic) = (&*shared.dependencies.log, &shared.topics.ledger);
-    let mut failing: Option<Backoff> = None;
+    let mut failing = None;
     while newest.changed().await.is_ok() {
         let notification = Notification { partition, sequence: *newest.borrow_and_update() };
         let Err(error) = notification.try_send(log, topic).await else {
@@ -37,7 +38,7 @@ pub(crate) async fn send_notifications(
                 "notifications are not written, so queries see merges later; check that compactors may write to {topic}"
             );
         }
-        let pause = failing.get_or_insert(PAUSES).next_with_jitter(shared.random());
-        sleep(pause).await;
+        let pauses = failing.get_or_insert_with(|| PAUSES.build());
+        sleep(backoff::next_jittered(pauses, shared.random())).await;
     }
 }

@@ -7,6 +7,7 @@ use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::BackoffBuilder;
 use tokio::sync::{SemaphorePermit, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -27,7 +28,7 @@ use crate::job::JobRunner;
 use crate::notifier::send_notifications;
 use crate::plan::{Job, backlog, batch, plan};
 use crate::rollup_queue::SPANS_MIN;
-use crate::shared::{Backoff, Shared};
+use crate::shared::{RETRY_PAUSES, Shared};
 
 /// Bytes of notifications to read at once.
 const NOTIFICATION_BYTES: usize = 64 << 10;
@@ -107,7 +108,7 @@ impl PartitionWork {
 
     async fn work_until_stopped(mut self) {
         let mut known = None;
-        let mut backoff = Backoff::new();
+        let mut pauses = RETRY_PAUSES.build();
         let mut notifications = Notifications { partition: self.partition, reader: None };
         while !self.stop.is_cancelled() {
             let seen = end_of_notifications(&self.shared, self.partition).await;
@@ -119,7 +120,7 @@ impl PartitionWork {
                     known = Some(state);
                     self.refuse(None);
                     self.report_working();
-                    backoff = Backoff::new();
+                    pauses = RETRY_PAUSES.build();
                     if let Some(seen) = seen {
                         self.shared.commits.note(self.partition, seen);
                     }
@@ -134,11 +135,7 @@ impl PartitionWork {
                 }
                 Err(failures) => {
                     failures.iter().for_each(|failure| self.handle_error(failure));
-                    tokio::select! {
-                        biased;
-                        () = stop.cancelled() => {}
-                        () = backoff.wait(&self.shared) => {}
-                    }
+                    stop.run_until_cancelled(sleep(self.shared.retry_pause(&mut pauses))).await;
                 }
             }
         }

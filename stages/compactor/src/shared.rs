@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{ExponentialBackoff, ExponentialBuilder};
 use tokio::sync::Semaphore;
 use vivace_block::{BlockReader, ReaderConfig};
 use vivace_ledger::{Chain, PartitionState};
 use vivace_log::{Commits, TopicsConfig};
-use vivace_model::{ByteSize, Partition};
+use vivace_model::{ByteSize, Partition, backoff};
 use vivace_spans::BlockConfig;
 
 use crate::clock_guard::ClockGuard;
@@ -17,10 +18,9 @@ use crate::recent_compactions::RecentCompactions;
 use crate::rollup_queue::RollupQueue;
 use crate::{Config, Dependencies, Metrics, Random};
 
-/// First wait after a failure.
-const WAIT_MIN: Duration = Duration::from_millis(200);
-/// Longest wait between two attempts.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+/// Pauses after failures in a row.
+pub(crate) const RETRY_PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_millis(200), Duration::from_secs(30));
 
 /// What all partitions of a compactor share.
 #[derive(Debug)]
@@ -103,6 +103,12 @@ impl Shared {
     pub(crate) fn chain(&self, partition: Partition) -> Chain {
         chain(&self.dependencies, &self.topics, partition)
     }
+
+    /// Counts a failure, and returns the pause before the next attempt.
+    pub(crate) fn retry_pause(&self, pauses: &mut ExponentialBackoff) -> Duration {
+        self.metrics().retries.inc();
+        backoff::next_jittered(pauses, self.random())
+    }
 }
 
 fn chain(dependencies: &Dependencies, topics: &TopicsConfig, partition: Partition) -> Chain {
@@ -110,26 +116,4 @@ fn chain(dependencies: &Dependencies, topics: &TopicsConfig, partition: Partitio
     Chain::new(Arc::clone(store), &topics.spans, partition, Arc::clone(clock))
         .with_metrics(ledger_metrics.clone())
         .with_memory(ledger_memory.clone())
-}
-
-/// Delays with jitter, counted. Attempts are not limited.
-#[derive(Debug)]
-pub(crate) struct Backoff(vivace_model::Backoff);
-
-impl Backoff {
-    pub(crate) const fn new() -> Self {
-        Self(vivace_model::Backoff::new(WAIT_MIN, WAIT_MAX))
-    }
-
-    /// The delay after one more failure.
-    pub(crate) fn next(&mut self, shared: &Shared) -> Duration {
-        shared.metrics().retries.inc();
-        self.0.next_with_jitter(shared.random())
-    }
-
-    /// Waits after one more failure.
-    pub(crate) async fn wait(&mut self, shared: &Shared) {
-        let wait = self.next(shared);
-        tokio::time::sleep(wait).await;
-    }
 }

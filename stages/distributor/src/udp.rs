@@ -9,6 +9,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use futures::future::join_all;
 use tokio::net::UdpSocket;
@@ -17,7 +18,7 @@ use tokio::task::yield_now;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
-use vivace_model::{Backoff, TenantId};
+use vivace_model::{TenantId, backoff};
 
 use self::kernel::KernelDrops;
 use crate::error::RequestError;
@@ -30,7 +31,8 @@ const PACKET_BYTES_MAX: usize = 1 << 16;
 /// Packets that wait for the log, and most packets of one append. Their memory is that of requests.
 const QUEUE_PACKETS_MAX: usize = 2048;
 /// Pauses between the attempts of an append. Senders cannot retry.
-const APPEND_PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+const APPEND_PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_millis(50), Duration::from_secs(1));
 const APPEND_RETRIES_MAX: usize = 5;
 /// Interval of asking the kernel what it has dropped, while packets come.
 const ASK_KERNEL_EVERY: Duration = Duration::from_secs(5);
@@ -77,10 +79,12 @@ impl UdpPort {
 
     async fn receive(&self, socket: &UdpSocket, queue: mpsc::Sender<Checked>, stop: &CancellationToken) {
         let mut packet = vec![0; PACKET_BYTES_MAX];
-        let (mut kernel, mut has_received) = (KernelDrops::of(socket), false);
+        let mut kernel = KernelDrops::of(socket);
         let mut ask_kernel = interval(ASK_KERNEL_EVERY);
         ask_kernel.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut has_received = false;
         let mut bytes = 0;
+
         loop {
             tokio::select! {
                 biased; // each branch is safe to drop
@@ -92,7 +96,8 @@ impl UdpPort {
                 received = socket.recv(&mut packet) => match received {
                     Ok(length) => {
                         self.enqueue(&packet[..length], &queue).await;
-                        (has_received, bytes) = (true, bytes + length);
+                        has_received = true;
+                        bytes += length;
                     }
                     Err(error) => {
                         self.dropped("socket", 1, &error);
@@ -114,8 +119,8 @@ impl UdpPort {
 
     async fn enqueue(&self, packet: &[u8], queue: &mpsc::Sender<Checked>) {
         let Ok(place) = queue.try_reserve() else { return self.refused(&RequestError::LogFull, 1) };
-        let (bytes, tenant) = (Bytes::copy_from_slice(packet), self.tenant.clone());
-        let message = Message { bytes, format: self.format, tenant, can_wait: false };
+        let bytes = Bytes::copy_from_slice(packet);
+        let message = Message { bytes, format: self.format, tenant: self.tenant.clone(), can_wait: false };
         match self.intake.check(message).await {
             Ok(checked) => place.send(checked),
             Err(error) => self.refused(&error, 1),
@@ -136,13 +141,7 @@ impl UdpPort {
     }
 
     async fn append(&self, packets: &[Checked]) -> Result<(), RequestError> {
-        let mut pauses = APPEND_PAUSES.take(APPEND_RETRIES_MAX);
-        loop {
-            match (self.intake.append(packets).await, pauses.next()) {
-                (Err(_), Some(pause)) => sleep(pause).await,
-                (appended, _) => return appended,
-            }
-        }
+        (|| self.intake.append(packets)).retry(APPEND_PAUSES.with_max_times(APPEND_RETRIES_MAX)).await
     }
 
     fn count(&self, outcome: IngestOutcome, packets: u64) {

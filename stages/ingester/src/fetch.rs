@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
@@ -18,7 +19,7 @@ use vivace_block_builder::{
 use vivace_disk::SealRequests;
 use vivace_ledger::PartitionState;
 use vivace_log::{LogError, Reader, Record};
-use vivace_model::{Backoff, ErrorKind, Partition};
+use vivace_model::{ErrorKind, Partition, backoff};
 
 use crate::duplicates::Duplicates;
 use crate::fail_points;
@@ -74,7 +75,7 @@ pub(crate) struct Fetcher {
     slots: Arc<Semaphore>,
     sets: mpsc::Sender<WaitingSet>,
     drain: CancellationToken,
-    backoff: Backoff,
+    pauses: ExponentialBackoff,
     retry_at: Option<Instant>,
 }
 
@@ -109,7 +110,7 @@ impl Fetcher {
             seal_requests: shared.dependencies.room.seal_requests(),
             flush_requests: shared.flush_requests.subscribe(),
             slots: Arc::new(Semaphore::new(sealing_max)),
-            backoff: Backoff::until_success(),
+            pauses: backoff::UNTIL_SUCCESS.build(),
             retry_at: None,
             shared,
             partition,
@@ -148,8 +149,8 @@ impl Fetcher {
                 }
                 Step::Ingest(Err(error)) if error.kind() == ErrorKind::Unavailable => {
                     self.shared.record_retry(self.partition, "cannot read the topic", &error);
-                    self.retry_at =
-                        Some(Instant::now() + self.backoff.next_with_jitter(self.shared.random()));
+                    let pause = backoff::next_jittered(&mut self.pauses, self.shared.random());
+                    self.retry_at = Some(Instant::now() + pause);
                 }
                 Step::Ingest(Err(source)) => {
                     return Err(BuildError::Log { action: "read the topic", source });
@@ -243,7 +244,7 @@ impl Fetcher {
 
     async fn ingest(&mut self, mut records: Vec<Record>) -> Result<(), BuildError> {
         fail_points::FETCHED.pass().await?;
-        self.backoff = Backoff::until_success();
+        self.pauses = backoff::UNTIL_SUCCESS.build();
         if self.retry_at.take().is_some() {
             self.shared.status.serving(self.partition);
         }

@@ -7,11 +7,12 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 use vivace_block_builder::{BuildError, RecentBuffer, SetError, find_start};
 use vivace_log::StopSignal;
-use vivace_model::{Backoff, ErrorKind, Offset, Partition, causes};
+use vivace_model::{ErrorKind, Offset, Partition, backoff, causes};
 use vivace_runtime::caught;
 
 use crate::fetch::{FetchEnd, Fetcher};
@@ -26,25 +27,26 @@ const FENCED_PAUSE: Duration = Duration::from_secs(1);
 /// Delay before a failed set is built again, possibly smaller.
 const SUSPECT_PAUSE: Duration = Duration::from_millis(50);
 /// Pauses between checks whether a refused partition was repaired.
-const REFUSED_PAUSES: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
+const REFUSED_PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_secs(2), Duration::from_secs(60));
 /// Work that lasted this long did not fail in a row with the work before it.
 const STEADY: Duration = Duration::from_secs(60);
 
 /// Restarts in a row, between which the chain did not move.
 #[derive(Debug)]
 struct Restarts {
-    pauses: Backoff,
-    refused_pauses: Backoff,
+    pauses: ExponentialBackoff,
+    refused_pauses: ExponentialBackoff,
     /// The last reason that is in the log.
     logged: Option<String>,
     after_gap: bool,
 }
 
 impl Restarts {
-    const fn new() -> Self {
+    fn new() -> Self {
         Self {
-            pauses: Backoff::until_success(),
-            refused_pauses: REFUSED_PAUSES,
+            pauses: backoff::UNTIL_SUCCESS.build(),
+            refused_pauses: REFUSED_PAUSES.build(),
             logged: None,
             after_gap: false,
         }
@@ -129,12 +131,12 @@ impl Pipeline {
             return self.start_over("the next records are missing from the topic".into());
         }
         warn!(partition = %self.partition, "the next records are missing from the topic, restarting the partition");
-        self.restarts.pauses.next_with_jitter(self.shared.random())
+        backoff::next_jittered(&mut self.restarts.pauses, self.shared.random())
     }
 
     /// Records a failure that no retry policy covers. Returns the delay before the restart.
     fn start_over(&mut self, error: String) -> Duration {
-        let pause = self.restarts.pauses.next_with_jitter(self.shared.random());
+        let pause = backoff::next_jittered(&mut self.restarts.pauses, self.shared.random());
         if self.restarts.is_news(&error) {
             error!(partition = %self.partition, error, ?pause, "partition failed, restarting it");
         }
@@ -172,7 +174,7 @@ impl Pipeline {
         match error.kind() {
             ErrorKind::Unavailable => {
                 self.shared.record_retry(partition, "cannot work on the partition", error);
-                self.restarts.pauses.next_with_jitter(self.shared.random())
+                backoff::next_jittered(&mut self.restarts.pauses, self.shared.random())
             }
             ErrorKind::Fenced => {
                 self.shared.metrics().conflicts.inc();
@@ -191,7 +193,7 @@ impl Pipeline {
                 }
                 self.shared.status.refused(partition, reason);
                 self.shared.metrics().set_refused(partition, true);
-                self.restarts.refused_pauses.next_with_jitter(self.shared.random())
+                backoff::next_jittered(&mut self.restarts.refused_pauses, self.shared.random())
             }
         }
     }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::Retryable;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 use vivace_block_builder::RecentBuffer;
 use vivace_log::NewRecord;
-use vivace_model::{Backoff, Offset, Partition, UnixNanos, causes};
+use vivace_model::{Offset, Partition, UnixNanos, backoff, causes};
 use vivace_proto::owners::Owner;
 
 use crate::shared::Shared;
@@ -74,14 +75,17 @@ impl Upkeep {
             is_other_topic,
         };
         let record = owner_record(shared, self.partition, owner.to_value().into());
-        let mut backoff = Backoff::until_success();
+
         let mut logged = false;
-        while let Err(error) = shared.log().append(&shared.topics.owners, vec![record.clone()]).await {
-            if !std::mem::replace(&mut logged, true) {
-                warn!(partition = %self.partition, error = causes(&error), "failed to announce ownership, retrying");
-            }
-            sleep(backoff.next_with_jitter(shared.random())).await;
-        }
+        (|| shared.log().append(&shared.topics.owners, vec![record.clone()]))
+            .retry(backoff::jittered(backoff::UNTIL_SUCCESS, shared.random()))
+            .notify(|error, _| {
+                if !std::mem::replace(&mut logged, true) {
+                    warn!(partition = %self.partition, error = causes(error), "failed to announce ownership, retrying");
+                }
+            })
+            .await
+            .expect("the retries never end");
     }
 
     async fn measure_lag(&self, buffer: &RecentBuffer) {

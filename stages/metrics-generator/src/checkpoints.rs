@@ -178,14 +178,11 @@ impl Checkpoints {
     /// The checkpoints of all other slots that the receiver has, or had when there was another number of them.
     pub(crate) async fn other_slots(&self) -> Vec<Self> {
         let parent = Path::from(self.parent.as_str());
-        let mut retries = self.retries.of("list the slots");
-        let folders = loop {
-            match answered(self.store.list_with_delimiter(Some(&parent))).await {
-                Ok(found) => break found.common_prefixes,
-                Err(error) => retries.after(&error).await,
-            }
-        };
-        let slots = folders.iter().filter_map(|folder| folder.filename()?.parse().ok());
+        let listed = self
+            .retries
+            .until_success("list the slots", || answered(self.store.list_with_delimiter(Some(&parent))))
+            .await;
+        let slots = listed.common_prefixes.iter().filter_map(|folder| folder.filename()?.parse().ok());
         slots.filter(|&slot| slot != self.slot).map(|slot| Self { slot, ..self.clone() }).collect()
     }
 
@@ -223,29 +220,21 @@ impl Checkpoints {
 
     /// The numbers of the files of a kind, ascending.
     async fn list(&self, kind: &str) -> Vec<u64> {
-        let mut retries = self.retries.of("list the checkpoints");
-        loop {
-            match self.files().await {
-                Ok(files) => {
-                    let mut found: Vec<_> =
-                        files.iter().filter_map(|file| number(&file.location, kind)).collect();
-                    found.sort_unstable();
-                    return found;
-                }
-                Err(error) => retries.after(&error).await,
-            }
-        }
+        let files = self.retries.until_success("list the checkpoints", || self.files()).await;
+        let mut found: Vec<_> = files.iter().filter_map(|file| number(&file.location, kind)).collect();
+        found.sort_unstable();
+        found
     }
 
     /// Reads a file, however long that takes; none if it does not exist.
     async fn read(&self, path: &Path) -> Option<Bytes> {
-        let mut retries = self.retries.of("read a checkpoint");
-        loop {
-            match answered(async { self.store.get(path).await?.bytes().await }).await {
-                Ok(content) => return Some(content),
-                Err(Error::NotFound { .. }) => return None,
-                Err(error) => retries.after(&error).await,
-            }
+        self.retries.until_success("read a checkpoint", || self.read_once(path)).await
+    }
+
+    async fn read_once(&self, path: &Path) -> Result<Option<Bytes>, Error> {
+        match answered(async { self.store.get(path).await?.bytes().await }).await {
+            Err(Error::NotFound { .. }) => Ok(None),
+            read => read.map(Some),
         }
     }
 }

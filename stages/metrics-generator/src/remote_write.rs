@@ -27,6 +27,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use backon::BackoffBuilder;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -36,7 +37,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info};
 use vivace_api::generator::Failures;
-use vivace_model::{Backoff, Secret, TenantId, causes};
+use vivace_model::{Secret, TenantId, backoff, causes};
 use vivace_runtime::{RefusalLog, configured_header};
 
 use crate::receiver_name::spelled_out;
@@ -263,7 +264,7 @@ impl RemoteWrite {
 
     /// Sends a request until the receiver has decided on its samples; returns what it refused.
     async fn write(&self, requests: &Requests<'_>, batch: &Batch, samples: &[Sample]) -> Option<Refusal> {
-        let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+        let mut pauses = backoff::exponential(PAUSE_MIN, PAUSE_MAX).build();
         let mut failures = 0_u32;
         loop {
             self.wait_for_turn(requests).await;

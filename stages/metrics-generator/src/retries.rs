@@ -4,11 +4,12 @@
 use std::error::Error;
 use std::sync::Arc;
 
+use backon::{BackoffBuilder, ExponentialBackoff, Retryable};
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::{Sleep, sleep};
 use tracing::{debug, warn};
 use vivace_log::LogError;
-use vivace_model::{Backoff, ErrorKind, Random, causes};
+use vivace_model::{ErrorKind, Random, backoff, causes};
 
 /// Where retries are counted, and the source of their jitter. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -17,12 +18,12 @@ pub(crate) struct RetryContext {
     pub(crate) counter: Counter,
 }
 
-/// The pauses of one action.
+/// The failures of one action.
 #[derive(Debug)]
 pub(crate) struct Retries<'a> {
     context: &'a RetryContext,
     action: &'static str,
-    backoff: Backoff,
+    pauses: ExponentialBackoff,
     warned: bool,
 }
 
@@ -36,31 +37,45 @@ impl RetryContext {
         F: Future<Output = Result<T, LogError>>,
     {
         let mut retries = self.of(action);
-        loop {
-            match ask().await {
-                Err(error) if error.kind() == ErrorKind::Unavailable => retries.after(&error).await,
-                found => return found,
-            }
-        }
+        ask.retry(backoff::jittered(backoff::UNTIL_SUCCESS, &self.random))
+            .when(|error| error.kind() == ErrorKind::Unavailable)
+            .notify(|error, _| retries.report(error))
+            .await
+    }
+
+    /// Repeats a request to the store until it succeeds.
+    pub(crate) async fn until_success<T, F>(&self, action: &'static str, request: impl Fn() -> F) -> T
+    where
+        F: Future<Output = Result<T, object_store::Error>>,
+    {
+        let mut retries = self.of(action);
+        request
+            .retry(backoff::jittered(backoff::UNTIL_SUCCESS, &self.random))
+            .notify(|error, _| retries.report(error))
+            .await
+            .expect("the retries never end")
     }
 
     /// The retries of an action that begins now. Its name completes "failed to …".
-    pub(crate) const fn of(&self, action: &'static str) -> Retries<'_> {
-        Retries { context: self, action, backoff: Backoff::until_success(), warned: false }
+    pub(crate) fn of(&self, action: &'static str) -> Retries<'_> {
+        Retries { context: self, action, pauses: backoff::UNTIL_SUCCESS.build(), warned: false }
     }
 }
 
 impl Retries<'_> {
-    /// The pause after a failure. Only the first one is a warning.
+    /// Reports a failure, and pauses. It serves attempts that borrow mutably, which a closure for `backon` cannot.
     pub(crate) fn after(&mut self, error: &dyn Error) -> Sleep {
+        self.report(error);
+        sleep(backoff::next_jittered(&mut self.pauses, &self.context.random))
+    }
+
+    /// Counts and logs a failure. Only the first one is a warning.
+    fn report(&mut self, error: &dyn Error) {
         self.context.counter.inc();
-        let (action, error) = (self.action, causes(error));
-        if self.warned {
-            debug!(error, "failed to {action}, retrying");
+        if std::mem::replace(&mut self.warned, true) {
+            debug!(error = causes(error), "failed to {}, retrying", self.action);
         } else {
-            warn!(error, "failed to {action}, retrying");
+            warn!(error = causes(error), "failed to {}, retrying", self.action);
         }
-        self.warned = true;
-        sleep(self.backoff.next_with_jitter(&self.context.random))
     }
 }

@@ -5,10 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::Retryable;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
-use vivace_model::{Backoff, causes};
+use tokio::time::Instant;
+use vivace_model::{backoff, causes};
 use vivace_runtime::RefusalLog;
 
 use crate::JobError;
@@ -51,15 +52,13 @@ impl Throttle {
         &self,
         job: impl Fn() -> BoxFuture<'a, Result<T, JobError>>,
     ) -> Result<T, JobError> {
-        for pause in Backoff::new(PAUSE_FIRST, PAUSE_MAX).take(RETRIES_MAX) {
-            match job().await {
-                Err(error) if error.is_throttled() => THROTTLED.note(SLOW_DOWN, &causes(&error)),
-                result => return result,
-            }
-            self.narrow();
-            sleep(pause).await;
-        }
-        job().await
+        job.retry(backoff::exponential(PAUSE_FIRST, PAUSE_MAX).with_max_times(RETRIES_MAX))
+            .when(JobError::is_throttled)
+            .notify(|error, _| {
+                THROTTLED.note(SLOW_DOWN, &causes(error));
+                self.narrow();
+            })
+            .await
     }
 
     /// Searches send this many times fewer requests at once than usual.
@@ -82,6 +81,7 @@ impl Throttle {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
+    use tokio::time::sleep;
     use vivace_block::BlockError;
 
     use super::*;

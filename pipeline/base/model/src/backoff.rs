@@ -1,69 +1,43 @@
-//! Exponential backoff: how long to wait between attempts.
+//! The pauses between attempts, as builders of `backon`.
+//! Jitter comes from [`Random`], so that simulations are deterministic. That of `backon` also exceeds the maximum.
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+
 use crate::Random;
 
-/// Endless delays between attempts: each is twice as long as the one before, up to a maximum. [`Iterator::take`] limits
-/// the attempts.
-#[derive(Clone, Debug)]
-pub struct Backoff {
-    next: Duration,
-    max: Duration,
+/// Pauses for work that is repeated until it succeeds, such as storing acknowledged spans.
+pub const UNTIL_SUCCESS: ExponentialBuilder =
+    exponential(Duration::from_millis(100), Duration::from_secs(10));
+
+/// Pauses that double from `first` to `max`. They never end, unless `with_max_times` limits the retries.
+#[must_use]
+pub const fn exponential(first: Duration, max: Duration) -> ExponentialBuilder {
+    ExponentialBuilder::new().with_min_delay(first).with_max_delay(max).without_max_times()
 }
 
-impl Backoff {
-    /// Delays from 100 ms to 10 s, for work that is repeated until it succeeds, such as storing acknowledged spans.
-    #[must_use]
-    pub const fn until_success() -> Self {
-        Self::new(Duration::from_millis(100), Duration::from_secs(10))
-    }
-
-    /// Delays from `first` to `max`.
-    #[must_use]
-    pub const fn new(first: Duration, max: Duration) -> Self {
-        Self { next: first, max }
-    }
-
-    /// The next delay with jitter, for work that many processes do: see [`Random::jitter`].
-    pub fn next_with_jitter(&mut self, random: &Random) -> Duration {
-        random.jitter(self.advance())
-    }
-
-    fn advance(&mut self) -> Duration {
-        let delay = self.next;
-        self.next = delay.saturating_mul(2).min(self.max);
-        delay
-    }
+/// The pauses with jitter, for work that many processes retry at once.
+pub fn jittered(pauses: ExponentialBuilder, random: &Random) -> impl backon::Backoff {
+    pauses.build().map(|pause| random.jitter(pause))
 }
 
-impl Iterator for Backoff {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        Some(self.advance())
-    }
+/// The next of endless pauses, with jitter. It serves loops that keep state between their attempts.
+pub fn next_jittered(pauses: &mut ExponentialBackoff, random: &Random) -> Duration {
+    random.jitter(pauses.next().unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const FIRST: Duration = Duration::from_millis(100);
-    const MAX: Duration = Duration::from_millis(500);
-
     #[test]
-    fn delays_double_up_to_the_maximum() {
-        let delays: Vec<_> = Backoff::new(FIRST, MAX).take(5).collect();
-        assert_eq!(delays, [FIRST, FIRST * 2, FIRST * 4, MAX, MAX]);
-    }
+    fn pauses_never_end_and_their_jitter_follows_the_seed() {
+        let pauses = exponential(Duration::from_secs(1), Duration::from_secs(4));
+        let drawn: Vec<_> = jittered(pauses, &Random::seeded(1)).take(100).collect();
 
-    #[test]
-    fn jitter_shortens_delays_by_up_to_half() {
-        let random = Random::seeded(1);
-        let mut backoff = Backoff::new(FIRST, MAX);
-        let delays: Vec<_> = (0..10).map(|_| backoff.next_with_jitter(&random)).collect();
-        assert!(delays[0] >= FIRST / 2 && delays[0] <= FIRST, "{delays:?}");
-        assert!(delays[9] >= MAX / 2 && delays[9] <= MAX, "{delays:?}");
+        assert_eq!(drawn.len(), 100);
+        assert!(drawn[2..].iter().all(|pause| (2.0..=4.0).contains(&pause.as_secs_f64())), "{drawn:?}");
+        assert!(jittered(pauses, &Random::seeded(1)).take(100).eq(drawn));
     }
 }

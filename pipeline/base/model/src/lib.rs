@@ -2,7 +2,7 @@
 //! Owns: types that all crates share, and the rules that make their values valid.
 //! Does not own: any I/O, anything async, any message format.
 
-mod backoff;
+pub mod backoff;
 pub mod block;
 mod byte_size;
 pub mod checked_json;
@@ -36,7 +36,6 @@ mod text;
 pub mod time_units;
 mod weight;
 
-pub use backoff::Backoff;
 pub use block::BlockId;
 pub use byte_size::{ByteSize, ByteSizeError};
 pub use clock::{Clock, ManualClock, SystemClock, UnixNanos, nanos};

@@ -4,11 +4,12 @@
 
 use std::sync::Arc;
 
+use backon::BackoffBuilder;
 use tokio::time::Instant;
 use tracing::error;
 use vivace_ledger::{Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, retry_after};
 use vivace_log::Notification;
-use vivace_model::{Backoff, Offset, OffsetRange, Partition};
+use vivace_model::{Offset, OffsetRange, Partition, backoff};
 
 use crate::builder::BlockBuilder;
 use crate::error::BuildError;
@@ -92,13 +93,13 @@ pub(crate) async fn append(
     body: impl Fn(&PartitionState) -> Option<EntryBody>,
 ) -> Result<PartitionState, BuildError> {
     let fits = |state: &PartitionState| state.end() == start && state.incarnation() == known.incarnation();
-    let mut backoff = Backoff::until_success();
+    let mut pauses = backoff::UNTIL_SUCCESS.build();
     let retry = |error: &LedgerError| {
         // Each kind of failure is logged once, and an earlier outage must not hide this one.
         let is_unsafe = matches!(error, LedgerError::ConditionIgnored);
         let what = if is_unsafe { "cannot store spans safely" } else { "cannot append to the ledger" };
         builder.record_retry(chain.partition(), what, error);
-        retry_after(Some(backoff.next_with_jitter(builder.random())))
+        retry_after(Some(backoff::next_jittered(&mut pauses, builder.random())))
     };
     let body = |state: &PartitionState| body(state).filter(|_| fits(state));
     match chain.append_to_newest(known, builder.random(), body, retry).await? {

@@ -10,12 +10,13 @@ use std::cell::LazyCell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{ExponentialBuilder, Retryable};
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{ObjectStore, ObjectStoreExt};
 use tracing::warn;
 use vivace_block::PREAMBLE_START;
 use vivace_ledger::{BlockMeta, PartitionState};
-use vivace_model::{Backoff, Offset, OffsetRange, RESEND_WINDOW, TenantId, UnixNanos};
+use vivace_model::{Offset, OffsetRange, RESEND_WINDOW, TenantId, UnixNanos, backoff};
 use vivace_spans::{BlockFingerprints, ClosedBlock, Originals};
 
 use self::lineage::Lineages;
@@ -28,7 +29,8 @@ const READS_AT_ONCE: usize = 64;
 const PAGE_HEADER_START: u8 = 0x15;
 /// How often a read is retried, and after which pauses.
 const RETRIES: usize = 4;
-const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+const RETRY_PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_millis(50), Duration::from_secs(1));
 
 /// The blocks that ingesters have made shortly before a record. Merged ones count, too: their files stay for a while.
 #[derive(Debug)]
@@ -129,13 +131,12 @@ async fn read_fingerprints(
     }
 
     let path = block.path();
-    let mut pauses = RETRY_PAUSES.take(RETRIES);
-    let bytes = loop {
-        match store.get_range(&path, range.clone()).await {
-            Ok(bytes) => break bytes,
-            Err(object_store::Error::NotFound { .. }) => return Ok(StoredFingerprints::Absent),
-            Err(error) => tokio::time::sleep(pauses.next().ok_or(error)?).await,
-        }
+    let read = (|| store.get_range(&path, range.clone()))
+        .retry(RETRY_PAUSES.with_max_times(RETRIES))
+        .when(|error| !matches!(error, object_store::Error::NotFound { .. }));
+    let bytes = match read.await {
+        Err(object_store::Error::NotFound { .. }) => return Ok(StoredFingerprints::Absent),
+        read => read?,
     };
 
     if bytes.first() == Some(&PAGE_HEADER_START) {

@@ -3,11 +3,12 @@
 //! Guarantee: they are durable there before the ledger entry that skips them is written. After a crash between the two
 //! they are there twice.
 
+use backon::BackoffBuilder;
 use bytes::Bytes;
 use tokio::time::sleep;
 use vivace_ledger::Rejected;
 use vivace_log::{LogError, NewRecord};
-use vivace_model::{Backoff, Offset, Partition, TenantId};
+use vivace_model::{Offset, Partition, TenantId, backoff};
 
 use crate::builder::BlockBuilder;
 use crate::metrics::RejectReason;
@@ -116,7 +117,7 @@ pub(crate) async fn publish(builder: &BlockBuilder, partition: Partition, reject
     }
     let topics = &builder.topics;
     for batch in rejected.chunks(BATCH_MAX) {
-        let mut backoff = Backoff::until_success();
+        let mut pauses = backoff::UNTIL_SUCCESS.build();
         let mut records: Vec<_> =
             batch.iter().map(|record| record.to_record(&topics.spans, partition)).collect();
         while let Err(error) = builder.log().append(&topics.rejected, records.clone()).await {
@@ -129,7 +130,7 @@ pub(crate) async fn publish(builder: &BlockBuilder, partition: Partition, reject
                 }
                 _ => {
                     builder.record_retry(partition, "cannot append to the topic of rejected records", &error);
-                    sleep(backoff.next_with_jitter(builder.random())).await;
+                    sleep(backoff::next_jittered(&mut pauses, builder.random())).await;
                 }
             }
         }

@@ -3,19 +3,21 @@
 //! Does not own: which records a block is made of, the entry that makes it visible.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::Retryable;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::stream::FuturesOrdered;
 use object_store::{ObjectStoreExt, PutPayload};
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use vivace_block::write_block_after;
 use vivace_ledger::{BlockMeta, PartitionState, Rejected};
 use vivace_model::block::BlockDescription;
-use vivace_model::{Backoff, BlockId, OffsetRange, Partition, Sharding, TenantId};
+use vivace_model::{BlockId, OffsetRange, Partition, Sharding, TenantId, backoff};
 use vivace_spans::{BlockFingerprints, SealedBlock};
 
 use crate::builder::BlockBuilder;
@@ -131,18 +133,18 @@ async fn encode(
 
 /// Uploads a block under its unique name. Retries without limit: uploading it twice is harmless.
 async fn upload(builder: &BlockBuilder, meta: BlockMeta, file: Bytes) -> BlockMeta {
+    (|| upload_once(builder, &meta, file.clone()))
+        .retry(backoff::jittered(backoff::UNTIL_SUCCESS, builder.random()))
+        .notify(|error, _| builder.record_retry(meta.partition, "cannot upload a block", error))
+        .await
+        .expect("the retries never end");
+    meta
+}
+
+async fn upload_once(builder: &BlockBuilder, meta: &BlockMeta, file: Bytes) -> io::Result<()> {
+    let _request = builder.uploads.acquire().await;
     let path = meta.path();
-    let mut backoff = Backoff::until_success();
-    loop {
-        let request = builder.uploads.acquire().await;
-        let put = builder.dependencies.store.put(&path, PutPayload::from_bytes(file.clone()));
-        let what = "cannot upload a block";
-        match timeout(UPLOAD_TIMEOUT, put).await {
-            Ok(Ok(_)) => return meta,
-            Ok(Err(error)) => builder.record_retry(meta.partition, what, &error),
-            Err(error) => builder.record_retry(meta.partition, what, &error),
-        }
-        drop(request);
-        sleep(backoff.next_with_jitter(builder.random())).await;
-    }
+    let put = builder.dependencies.store.put(&path, PutPayload::from_bytes(file));
+    timeout(UPLOAD_TIMEOUT, put).await?.map_err(io::Error::other)?;
+    Ok(())
 }

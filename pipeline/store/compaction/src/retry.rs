@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use backon::Retryable;
 use vivace_block::BlockError;
-use vivace_model::{Backoff, ErrorKind};
+use vivace_model::{ErrorKind, backoff};
 
 /// Total number of attempts.
 const ATTEMPTS_MAX: usize = 5;
@@ -17,17 +18,10 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// # Errors
 /// The error of the last attempt.
 pub async fn retry<T, F: Future<Output = Result<T, BlockError>>>(
-    mut attempt: impl FnMut() -> F,
+    attempt: impl FnMut() -> F,
 ) -> Result<T, BlockError> {
-    for wait in Backoff::new(WAIT_MIN, WAIT_MAX).take(ATTEMPTS_MAX - 1) {
-        match attempt().await {
-            Err(error)
-                if error.kind() == ErrorKind::Unavailable && !matches!(error, BlockError::Missing { .. }) =>
-            {
-                tokio::time::sleep(wait).await;
-            }
-            ended => return ended,
-        }
-    }
-    attempt().await
+    attempt
+        .retry(backoff::exponential(WAIT_MIN, WAIT_MAX).with_max_times(ATTEMPTS_MAX - 1))
+        .when(|error| error.kind() == ErrorKind::Unavailable && !matches!(error, BlockError::Missing { .. }))
+        .await
 }

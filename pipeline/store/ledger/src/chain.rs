@@ -10,6 +10,7 @@ mod store_check;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use backon::BackoffBuilder;
 use bytes::Bytes;
 use futures::future::{BoxFuture, try_join_all};
 use object_store::ObjectStore;
@@ -21,7 +22,7 @@ pub use self::salvage::Remains;
 use crate::entry::ENTRY_VERSION;
 use crate::files::{Create, Files, ReadError, unavailable};
 use crate::paths::ChainPaths;
-use crate::retry::Pauses;
+use crate::retry::{PAUSES, retry_after};
 use crate::snapshots::Newest;
 use crate::state::rules;
 use crate::{Entry, LedgerError, LedgerMemory, Metrics, PartitionState, Proposal, Violation, snapshots};
@@ -315,7 +316,7 @@ impl Chain {
         entry: Entry,
         known: &PartitionState,
     ) -> Result<Entry, LedgerError> {
-        let mut pauses = Pauses::new();
+        let mut pauses = PAUSES.build();
         let mut unanswered_put = None;
         loop {
             // Writers often have an old state. Without this read, only the store's refusal would protect the entry.
@@ -342,7 +343,7 @@ impl Chain {
                 }
                 Ok(None) | Err(ReadError::Store(_)) => {}
             }
-            if !pauses.wait().await {
+            if !retry_after(pauses.next()).await {
                 self.files.metrics.unanswered.inc();
                 return Err(unavailable("append", path, error));
             }
@@ -416,7 +417,7 @@ impl Chain {
     /// entry in between is missing, and writing into that gap would break the chain.
     async fn walk(&self, mut state: PartitionState, mut seen: u64) -> Result<PartitionState, LedgerError> {
         let (mut ahead, mut several) = (1, false);
-        let mut pauses = Pauses::new();
+        let mut pauses = PAUSES.build();
         loop {
             let first = state.sequence() + 1;
             let found = try_join_all((first..first + ahead).map(|sequence| self.entry(sequence))).await?;
@@ -439,7 +440,7 @@ impl Chain {
                 // Entries are read concurrently, so a later one may have been written just after an earlier one was not
                 // found.
                 ahead = 1;
-            } else if !pauses.wait().await {
+            } else if !retry_after(pauses.next()).await {
                 let path = self.paths.entry(missing).to_string();
                 return Err(LedgerError::Corrupt { path, source: Violation::Missing { seen } });
             }

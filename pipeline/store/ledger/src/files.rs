@@ -5,12 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, Retryable};
 use bytes::Bytes;
 use futures::StreamExt;
 use object_store::path::Path;
 use object_store::{Error, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 
-use crate::retry::Pauses;
+use crate::retry::{PAUSES, retry_after};
 use crate::{LedgerError, LedgerMemory, Metrics, Violation};
 
 /// Timeout of one attempt; then it counts as unanswered.
@@ -105,19 +106,17 @@ impl Files {
 
     /// Reads an object, with all attempts.
     pub(crate) async fn read(&self, path: &Path, bytes_max: u64) -> Result<Option<Bytes>, LedgerError> {
-        let mut pauses = Pauses::new();
-        loop {
-            match self.read_once(path, bytes_max).await {
-                Ok(content) => return Ok(content),
-                Err(ReadError::Damaged(source)) => {
-                    return Err(LedgerError::Corrupt { path: path.to_string(), source });
-                }
-                Err(ReadError::Store(error)) if !pauses.wait().await => {
-                    return Err(unavailable("read", path, error));
-                }
-                Err(ReadError::Store(_)) => self.metrics.retries.inc(),
-            };
-        }
+        let read = (|| self.read_once(path, bytes_max))
+            .retry(PAUSES)
+            .when(|error| matches!(error, ReadError::Store(_)))
+            .notify(|_, _| {
+                self.metrics.retries.inc();
+            });
+
+        read.await.map_err(|error| match error {
+            ReadError::Damaged(source) => LedgerError::Corrupt { path: path.to_string(), source },
+            ReadError::Store(error) => unavailable("read", path, error),
+        })
     }
 
     /// Passes the paths of a folder after `after` to `visit`, in no particular order, with retries. A retry starts
@@ -128,7 +127,7 @@ impl Files {
         after: &Path,
         mut visit: impl FnMut(&Path),
     ) -> Result<(), LedgerError> {
-        let mut pauses = Pauses::new();
+        let mut pauses = PAUSES.build();
         loop {
             let mut listing = self.store.list_with_offset(Some(folder), after);
             let error = loop {
@@ -139,7 +138,7 @@ impl Files {
                     Err(_) => break unanswered(),
                 }
             };
-            if !pauses.wait().await {
+            if !retry_after(pauses.next()).await {
                 return Err(unavailable("list", folder, error));
             }
             self.metrics.retries.inc();

@@ -5,6 +5,7 @@
 
 mod decoder;
 
+use backon::Retryable;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
@@ -16,7 +17,7 @@ pub(crate) use self::decoder::Decoder;
 use self::decoder::SNAPSHOT_VERSION;
 use crate::files::{Create, Files, answered, unavailable};
 use crate::paths::ChainPaths;
-use crate::retry::Pauses;
+use crate::retry::PAUSES;
 use crate::state::Folded;
 use crate::{LedgerError, PartitionState, Violation};
 
@@ -101,13 +102,13 @@ pub(crate) async fn read(
     sequence: u64,
 ) -> Result<Option<PartitionState>, LedgerError> {
     let path = paths.snapshot(sequence);
-    let mut pauses = Pauses::new();
-    loop {
-        match read_once(files, &path, Decoder::new(topic, partition, &files.memory.account), sequence).await {
-            Err(LedgerError::Unavailable { .. }) if pauses.wait().await => files.metrics.retries.inc(),
-            read => return read,
-        };
-    }
+    (|| read_once(files, &path, Decoder::new(topic, partition, &files.memory.account), sequence))
+        .retry(PAUSES)
+        .when(|error| matches!(error, LedgerError::Unavailable { .. }))
+        .notify(|_, _| {
+            files.metrics.retries.inc();
+        })
+        .await
 }
 
 async fn read_once(

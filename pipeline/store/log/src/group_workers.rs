@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use backon::BackoffBuilder;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -19,7 +20,7 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
-use vivace_model::{Backoff, ErrorKind, Offset, Partition, Random, causes};
+use vivace_model::{ErrorKind, Offset, Partition, Random, backoff, causes};
 
 use crate::{Assignment, LogError, Membership, SharedLog};
 
@@ -137,7 +138,7 @@ impl GroupWorkers {
     /// # Errors
     /// When the group does not let us in, or another member took our place.
     pub async fn run(mut self, shutdown: CancellationToken) -> Result<(), LogError> {
-        let mut backoff = None;
+        let mut pauses = None;
         loop {
             let began = Instant::now();
             let error = match self.take_part(&shutdown).await {
@@ -145,20 +146,20 @@ impl GroupWorkers {
                 ended => return ended,
             };
             if began.elapsed() >= RECOVERED_AFTER {
-                backoff = None;
+                pauses = None;
             }
-            let backoff = backoff.get_or_insert_with(|| {
+            let pauses = pauses.get_or_insert_with(|| {
                 warn!(
                     group = self.options.group,
                     error = causes(&error),
                     "cannot join the consumer group, retrying"
                 );
-                Backoff::new(JOIN_WAIT_MIN, JOIN_WAIT_MAX)
+                backoff::exponential(JOIN_WAIT_MIN, JOIN_WAIT_MAX).build()
             });
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => return Ok(()),
-                () = sleep(backoff.next_with_jitter(&self.options.random)) => {}
+                () = sleep(backoff::next_jittered(pauses, &self.options.random)) => {}
             }
         }
     }

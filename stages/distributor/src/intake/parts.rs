@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use backon::{ExponentialBuilder, Retryable};
 use vivace_log::{Log, LogError, NewRecord};
-use vivace_model::Backoff;
+use vivace_model::backoff;
 use vivace_otlp::SpansRecord;
 
 /// Most bytes of one append, unless it is a single record.
 const PART_BYTES_MAX: usize = 4 << 20;
 /// Pauses while the log is full.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(500));
+const PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_millis(10), Duration::from_millis(500));
 
 /// Most bytes of these records that are in one append.
 pub(super) fn copied_bytes(records: &[SpansRecord]) -> usize {
@@ -29,13 +30,10 @@ pub(super) async fn append(
     while !records.is_empty() {
         let part = next_part(&mut records);
         // To refuse now would make the sender repeat the parts that are in the log already.
-        for pause in PAUSES {
-            match log.append(topic, part.clone()).await {
-                Ok(_) => break,
-                Err(LogError::Full) => sleep(pause).await,
-                Err(error) => return Err(error),
-            }
-        }
+        (|| log.append(topic, part.clone()))
+            .retry(PAUSES)
+            .when(|error| matches!(error, LogError::Full))
+            .await?;
     }
     Ok(())
 }

@@ -6,11 +6,12 @@ use std::convert::Infallible;
 use std::error::Error;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 use vivace_log::{LogError, NewRecord};
-use vivace_model::{Backoff, Offset, Partition, RESEND_WINDOW, UnixNanos, causes};
+use vivace_model::{Offset, Partition, RESEND_WINDOW, UnixNanos, backoff, causes};
 
 use super::layouts::LayoutHistory;
 use super::timeline::SPAN_AGE_MAX;
@@ -26,7 +27,8 @@ const REPEAT_ALONE_EVERY: Duration = SPAN_AGE_MAX.saturating_sub(RESEND_WINDOW);
 const SILENCE_MAX: Duration = REPEAT_EVERY.saturating_mul(3);
 const RECALLED_RECORDS: u64 = 256;
 /// Pauses after failures in a row. The topic may be forbidden, and each refusal may cost a new client of Kafka.
-const FAILED_PAUSES: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(5));
+const FAILED_PAUSES: ExponentialBuilder =
+    backoff::exponential(Duration::from_secs(5), Duration::from_mins(5));
 const TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_BYTES_MAX: usize = 1 << 20;
 const PARTITION: Partition = Partition(0);
@@ -86,7 +88,7 @@ pub(crate) async fn follow_layouts(intake: &Intake, topic: Option<&LayoutTopic>)
 
 async fn keep_publishing(intake: &Intake, topic: &LayoutTopic) -> Infallible {
     let repeat_every = if topic.is_shared { REPEAT_EVERY } else { REPEAT_ALONE_EVERY };
-    let mut pauses = FAILED_PAUSES;
+    let mut pauses = FAILED_PAUSES.build();
     let mut published = None;
     let mut published_at = Instant::now();
     let mut records = 0;
@@ -109,7 +111,7 @@ async fn keep_publishing(intake: &Intake, topic: &LayoutTopic) -> Infallible {
                 continue;
             }
 
-            pauses = FAILED_PAUSES;
+            pauses = FAILED_PAUSES.build();
             published = Some(history);
             published_at = Instant::now();
         }

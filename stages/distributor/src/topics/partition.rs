@@ -7,13 +7,14 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use parking_lot::Mutex;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 use tracing::warn;
 use vivace_log::{LogError, Reader, Record, StopSignal};
 use vivace_memory::{MemoryExhausted, Part};
-use vivace_model::{Backoff, ErrorKind, Offset, Partition, TenantError, TenantId, causes};
+use vivace_model::{ErrorKind, Offset, Partition, TenantError, TenantId, backoff, causes};
 
 use super::TopicConsumer;
 use crate::error::RequestError;
@@ -31,7 +32,7 @@ const COMMIT_EVERY: Duration = Duration::from_secs(1);
 /// Interval of measuring the lag.
 const LAG_EVERY: Duration = Duration::from_secs(5);
 /// Pauses while there is no room in memory or in the log, or the log fails.
-const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(5));
+const PAUSES: ExponentialBuilder = backoff::exponential(Duration::from_millis(20), Duration::from_secs(5));
 
 /// Why reading has ended.
 #[derive(Debug, thiserror::Error)]
@@ -75,19 +76,23 @@ impl<'a> PartitionReader<'a> {
     }
 
     async fn read_until_stopped(&self) {
-        let mut pauses = Backoff::until_success();
+        let mut pauses = backoff::UNTIL_SUCCESS.build();
         loop {
             let before = self.done();
             let Err(interruption) = self.read().await;
             if self.done() != before {
-                pauses = Backoff::until_success();
+                pauses = backoff::UNTIL_SUCCESS.build();
             }
             match interruption {
                 Interruption::Stopped => return,
                 Interruption::Log(error @ LogError::Truncated { .. }) => self.start_over(&error),
                 fault => self.failed(&fault),
             }
-            if self.unless_stopped(sleep(pauses.next_with_jitter(&self.consumer.random))).await.is_err() {
+            if self
+                .unless_stopped(sleep(backoff::next_jittered(&mut pauses, &self.consumer.random)))
+                .await
+                .is_err()
+            {
                 return;
             }
         }
@@ -157,7 +162,7 @@ impl<'a> PartitionReader<'a> {
                 continue;
             }
 
-            let mut pauses = PAUSES;
+            let mut pauses = PAUSES.build();
             loop {
                 match self.check(record).await {
                     Ok(record) => checked.push(record),
@@ -203,7 +208,8 @@ impl<'a> PartitionReader<'a> {
     /// Makes the records durable. They are all that is to be stored below `end`.
     async fn store(&self, checked: &mut Vec<Checked>, end: Offset) -> Result<(), Interruption> {
         let TopicConsumer { intake, topic, .. } = self.consumer;
-        let (mut pauses, mut together) = (PAUSES, checked.len());
+        let mut pauses = PAUSES.build();
+        let mut together = checked.len();
         while !checked.is_empty() {
             match intake.append(&checked[..together]).await {
                 Ok(()) => {
@@ -221,9 +227,10 @@ impl<'a> PartitionReader<'a> {
         Ok(())
     }
 
-    async fn wait(&self, error: &RequestError, pauses: &mut Backoff) -> Result<(), Interruption> {
+    async fn wait(&self, error: &RequestError, pauses: &mut ExponentialBackoff) -> Result<(), Interruption> {
         self.show("waiting", Some(causes(error)));
-        let pause = error.retry_delay().unwrap_or_else(|| pauses.next_with_jitter(&self.consumer.random));
+        let pause =
+            error.retry_delay().unwrap_or_else(|| backoff::next_jittered(pauses, &self.consumer.random));
         self.unless_stopped(sleep(pause)).await
     }
 

@@ -6,13 +6,14 @@ use std::collections::{HashMap, HashSet};
 use std::pin::pin;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 use vivace_log::{LogError, Record, SharedLog};
-use vivace_model::{Backoff, Offset, Partition};
+use vivace_model::{Offset, Partition, backoff};
 use vivace_proto::owners::Owner;
 
 /// The topic has one partition: it is small, and one order of all announcements is easy to reason about.
@@ -20,7 +21,7 @@ const PARTITION: Partition = Partition(0);
 /// Bytes of one fetch.
 const FETCH_BYTES: usize = 1 << 20;
 /// Pauses after failures in a row.
-const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
+const RETRY_PAUSES: ExponentialBuilder = backoff::exponential(Duration::from_secs(1), Duration::from_secs(5));
 
 /// The newest announcement about a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,7 +154,7 @@ impl Owners {
             }
             let pauses = pauses.get_or_insert_with(|| {
                 warn!(topic, %error, "failed to read the owners of partitions; trying again");
-                RETRY_PAUSES
+                RETRY_PAUSES.build()
             });
 
             if matches!(error, LogError::OffsetOutOfRange { .. } | LogError::Truncated { .. }) {

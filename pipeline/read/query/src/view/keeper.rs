@@ -12,6 +12,7 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder, Retryable};
 use futures::future::{join, join_all, try_join_all};
 use futures::stream::{FuturesUnordered, StreamExt};
 use object_store::ObjectStore;
@@ -22,14 +23,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 use vivace_ledger::{LedgerError, PartitionState, View, ViewKeeper};
 use vivace_log::{LogError, Notification, Record, SharedLog};
-use vivace_model::{Backoff, ErrorKind, Limits, Partition, Sharding, TenantId};
+use vivace_model::{ErrorKind, Limits, Partition, Sharding, TenantId, backoff};
 use vivace_runtime::{ReadinessCheck, Watched};
 
 use super::unrecorded_losses::UnrecordedLosses;
 use crate::{Metrics, QueryError};
 
 /// Pauses after failures in a row.
-const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
+const RETRY_PAUSES: ExponentialBuilder = backoff::exponential(Duration::from_secs(1), Duration::from_secs(5));
 /// How often the ledger is read while notifications cannot be read.
 const FALLBACK_REFRESH: Duration = Duration::from_secs(10);
 /// Bytes of one fetch of notifications.
@@ -261,22 +262,20 @@ impl Follower<'_> {
 
     /// Refreshes a partition, with retries until that succeeds or the partition is refused.
     async fn catch_up(&self, partition: Partition) {
-        for (attempt, pause) in RETRY_PAUSES.enumerate() {
-            let Err(error) = self.views.keeper.refresh(partition).await else {
-                self.accept(partition);
-                return;
-            };
+        let mut is_logged = false;
+        let refreshed = (|| self.views.keeper.refresh(partition))
+            .retry(RETRY_PAUSES)
+            .when(|error| error.kind() != ErrorKind::Corrupt && !matches!(error, LedgerError::Memory(_)))
+            .notify(|error, _| {
+                if !std::mem::replace(&mut is_logged, true) {
+                    let cause = std::error::Error::source(error).map(ToString::to_string);
+                    warn!(%partition, %error, cause, "failed to refresh the View; trying again");
+                }
+            });
 
-            if error.kind() == ErrorKind::Corrupt || matches!(error, LedgerError::Memory(_)) {
-                self.refuse(partition, error);
-                return;
-            }
-
-            if attempt == 0 {
-                let cause = std::error::Error::source(&error).map(ToString::to_string);
-                warn!(%partition, %error, cause, "failed to refresh the View; trying again");
-            }
-            tokio::time::sleep(pause).await;
+        match refreshed.await {
+            Ok(_) => self.accept(partition),
+            Err(error) => self.refuse(partition, error),
         }
     }
 
@@ -312,14 +311,14 @@ impl Follower<'_> {
     }
 
     async fn follow_notifications(&self, partition: Partition, subscribed: &AtomicBool) {
-        let mut pauses = RETRY_PAUSES;
+        let mut pauses = RETRY_PAUSES.build();
 
         loop {
             let Err(error) = self.read_notifications(partition, subscribed).await;
 
             let was_subscribed = subscribed.swap(false, Ordering::Relaxed);
             if was_subscribed {
-                pauses = RETRY_PAUSES;
+                pauses = RETRY_PAUSES.build();
             }
 
             debug!(%partition, %error, "failed to read notifications; trying again");

@@ -4,13 +4,14 @@
 //! an entry, and its result is never cached, so only a put that is already under way can miss the change.
 //! Does not own: the check with concurrent writers, which a process runs at its start (`vivace_storage`).
 
+use backon::BackoffBuilder;
 use bytes::Bytes;
 
 use super::Chain;
 use crate::LedgerError;
 use crate::files::{Create, unavailable};
 use crate::paths::canary;
-use crate::retry::Pauses;
+use crate::retry::{PAUSES, retry_after};
 
 impl Chain {
     /// Refuses a store on which entries could be replaced. Call it before deleting files because of what the ledger
@@ -30,7 +31,7 @@ impl Chain {
     /// Succeeds only if the store has just refused to create a file that exists.
     pub(super) async fn check_store(&self) -> Result<(), LedgerError> {
         let path = canary(self.partition);
-        let mut pauses = Pauses::new();
+        let mut pauses = PAUSES.build();
         let mut is_created = false;
 
         loop {
@@ -40,7 +41,7 @@ impl Chain {
                 // The file may have been absent, so only the next put proves something.
                 Create::Done => is_created = true,
                 Create::Unknown(error) => {
-                    if !pauses.wait().await {
+                    if !retry_after(pauses.next()).await {
                         return Err(unavailable("write", &path, error));
                     }
                     self.files.metrics.retries.inc();

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff};
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use vivace_model::Backoff;
+use vivace_model::backoff;
 
 /// Failures in a row after which there is a pause.
 const FAILURES_MAX: u32 = 3;
@@ -20,7 +21,7 @@ pub(super) struct Breaker(Mutex<State>);
 #[derive(Debug)]
 struct State {
     failures: u32,
-    pauses: Backoff,
+    pauses: ExponentialBackoff,
     /// The circuit is open until then: no request is sent.
     until: Option<Instant>,
     /// The circuit is half-open: after a pause, one caller sends a trial request, whose result decides.
@@ -29,7 +30,12 @@ struct State {
 
 impl Default for State {
     fn default() -> Self {
-        Self { failures: 0, pauses: Backoff::new(PAUSE_MIN, PAUSE_MAX), until: None, trial: false }
+        Self {
+            failures: 0,
+            pauses: backoff::exponential(PAUSE_MIN, PAUSE_MAX).build(),
+            until: None,
+            trial: false,
+        }
     }
 }
 
