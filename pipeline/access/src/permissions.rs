@@ -83,7 +83,7 @@ pub(crate) struct Permissions {
 }
 
 impl Permissions {
-    /// An admin may also answer and save: release 0.5 refuses these verbs, and must accept an admin in a rollback.
+    /// Whether the caller may do this. `admin` includes `answer` and `save`, but neither `read` nor `write`.
     pub(crate) fn permits(&self, verb: Verb) -> bool {
         self.verbs.contains(&verb)
             || (matches!(verb, Verb::Answer | Verb::Save) && self.verbs.contains(&Verb::Admin))
