@@ -1,24 +1,18 @@
 //! Certificates and secrets of the command-line client and of the prober.
 //! The variables are those of the process, so what it has in its environment works for its client, too.
 
-use std::fs;
 use std::path::{self, Path};
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use openssl::pkey::PKey;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{ClientBuilder, Url};
-use tonic::transport::{Certificate, ClientTlsConfig, Identity};
+use tonic::transport::ClientTlsConfig;
 use vivace_model::Secret;
+use vivace_runtime::ClientTls;
 
 /// Environment variable for `--token`.
 pub const TOKEN_VARIABLE: &str = "VIVACE_TOKEN";
-
-/// What errors call the files. They may be options of a command, or settings of a process.
-const CA: &str = "--ca (VIVACE_TLS_CA_FILE)";
-const CERTIFICATE: &str = "--certificate (VIVACE_TLS_CERTIFICATE_FILE)";
-const KEY: &str = "--key (VIVACE_TLS_KEY_FILE)";
 
 /// Files in PEM, and a secret.
 #[derive(Args, Clone, Debug, Default)]
@@ -80,16 +74,7 @@ impl Certificates {
     /// # Errors
     /// If a file cannot be used.
     pub fn for_http(&self, client: ClientBuilder) -> Result<ClientBuilder> {
-        let mut client = client.user_agent(vivace_api::USER_AGENT);
-        if let Some(cas) = read(CA, self.ca.as_deref())? {
-            let cas = reqwest::Certificate::from_pem_bundle(&cas);
-            client = client.tls_certs_only(cas.with_context(|| format!("{CA} has no certificates in PEM"))?);
-        }
-        if let Some((certificate, key)) = self.identity()? {
-            let identity = reqwest::Identity::from_pkcs8_pem(&certificate, &key);
-            client = client
-                .identity(identity.with_context(|| format!("{CERTIFICATE} cannot be used with {KEY}"))?);
-        }
+        let mut client = self.read()?.for_http(client.user_agent(vivace_api::USER_AGENT))?;
         if let Some(token) = self.token() {
             let mut value = HeaderValue::from_bytes(format!("Bearer {}", token.reveal()).as_bytes())
                 .context("--token is not a valid header value")?;
@@ -104,36 +89,25 @@ impl Certificates {
     /// # Errors
     /// If a file cannot be used.
     pub fn for_grpc(&self) -> Result<ClientTlsConfig> {
-        let mut tls = match read(CA, self.ca.as_deref())? {
-            Some(cas) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(cas)),
-            None => ClientTlsConfig::new().with_enabled_roots(),
-        };
-        if let Some((certificate, key)) = self.identity()? {
-            tls = tls.identity(Identity::from_pem(certificate, key));
-        }
-        Ok(tls)
+        Ok(self.read()?.for_grpc())
     }
 
-    /// The certificate, and its key in the only form that all libraries take (PKCS #8).
-    fn identity(&self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
-        match (read(CERTIFICATE, self.certificate.as_deref())?, read(KEY, self.key.as_deref())?) {
-            (None, None) => Ok(None),
-            (Some(certificate), Some(key)) => {
-                // With a passphrase, even an empty one, OpenSSL does not ask for it at the terminal.
-                let key = PKey::private_key_from_pem_passphrase(&key, b"")
-                    .and_then(|key| key.private_key_to_pem_pkcs8())
-                    .with_context(|| format!("{KEY} has no key in PEM that is not encrypted"))?;
-                Ok(Some((certificate, key)))
-            }
-            _ => bail!("{CERTIFICATE} and {KEY} go together: set both"),
-        }
+    fn read(&self) -> Result<ClientTls> {
+        let identity = match (path_of(self.certificate.as_deref()), path_of(self.key.as_deref())) {
+            (None, None) => None,
+            (Some(certificate), Some(key)) => Some((certificate, key)),
+            _ => bail!(
+                "--certificate (VIVACE_TLS_CERTIFICATE_FILE) and --key (VIVACE_TLS_KEY_FILE) go together: set both"
+            ),
+        };
+        ClientTls::read(path_of(self.ca.as_deref()), identity)
+            .context("a file of --ca, --certificate or --key (VIVACE_TLS_*_FILE) cannot be used")
     }
 }
 
-/// The content of a file, which errors call `name`. An empty path counts as none, like an empty setting.
-fn read(name: &str, path: Option<&str>) -> Result<Option<Vec<u8>>> {
-    let path = path.map(str::trim).filter(|path| !path.is_empty());
-    path.map(|path| fs::read(path).with_context(|| format!("{name}: failed to read {path}"))).transpose()
+/// An empty option counts as none, like an empty setting.
+fn path_of(option: Option<&str>) -> Option<&Path> {
+    option.map(str::trim).filter(|path| !path.is_empty()).map(Path::new)
 }
 
 #[cfg(test)]
@@ -144,7 +118,7 @@ mod tests {
     fn files_that_cannot_be_used_are_named() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("empty.pem").display().to_string();
-        fs::write(&path, "").unwrap();
+        std::fs::write(&path, "").unwrap();
         let fail = |certificates: Certificates| {
             let http = certificates.for_http(reqwest::Client::builder()).map(drop).unwrap_err();
             format!("{http:#}")
@@ -153,7 +127,7 @@ mod tests {
         assert!(fail(Certificates { ca: Some("/nowhere.pem".into()), ..none() }).contains("/nowhere.pem"));
         assert!(fail(Certificates { key: file.clone(), ..none() }).contains("set both"));
         let empty = Certificates { certificate: file.clone(), key: file, ..none() };
-        assert!(fail(empty.clone()).starts_with("--key (VIVACE_TLS_KEY_FILE) has no key"));
+        assert!(fail(empty.clone()).ends_with("empty.pem: no PEM file with certificates"));
         assert!(empty.for_grpc().is_err());
         assert!(Certificates { ca: Some(" ".into()), ..none() }.for_http(reqwest::Client::builder()).is_ok());
     }

@@ -6,6 +6,7 @@
 mod admin;
 mod build_info;
 mod call_context;
+mod client_tls;
 mod config;
 mod dependency;
 mod fail_point;
@@ -31,6 +32,7 @@ pub use admin::{
 };
 pub use build_info::BuildInfo;
 pub use call_context::{context_of_request, request_in_context};
+pub use client_tls::ClientTls;
 pub use config::{ConfigError, Environment, Setting, nearest, render};
 pub use dependency::{Dependency, is_disk_full};
 pub use fail_point::{FailPoint, FailPointError, FailPointHook, Injected, arm_fail_points, hook_fail_points};

@@ -101,7 +101,7 @@ impl Tls {
         let certificates = Watched::load(path, move || {
             let certificates = Certificates::read(&options)?;
             let expires = expiry(&certificates.chain[0]);
-            gauge.set(expires.map_err(|error| wrong(&options.certificate, error))?);
+            gauge.set(expires.map_err(|error| WatchedError::content(&options.certificate, error))?);
             Ok(certificates)
         })?;
         Ok(Self { certificates: Some(certificates), clients, expires })
@@ -187,19 +187,20 @@ impl fmt::Debug for Tls {
 impl Certificates {
     fn read(options: &TlsOptions) -> Result<Self, WatchedError> {
         let chain = certificates(&options.certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(read_file(&options.key)?.as_bytes())
-            .map_err(|_| wrong(&options.key, "no PEM file with a key that is not encrypted"))?;
+        let key = PrivateKeyDer::from_pem_slice(read_file(&options.key)?.as_bytes()).map_err(|_| {
+            WatchedError::content(&options.key, "no PEM file with a key that is not encrypted")
+        })?;
         let (mut ca_certificates, mut roots) = (Vec::new(), RootCertStore::empty());
         if let Some(path) = &options.ca_file {
             ca_certificates = certificates(path)?;
             for ca in &ca_certificates {
-                roots.add(ca.clone()).map_err(|error| wrong(path, error))?;
+                roots.add(ca.clone()).map_err(|error| WatchedError::content(path, error))?;
             }
         }
         let roots = Arc::new(roots);
         let unusable = |error: Box<dyn std::error::Error>| {
             let problem = format!("cannot be used with the key in {}: {error}", options.key.display());
-            wrong(&options.certificate, problem)
+            WatchedError::content(&options.certificate, problem)
         };
         let identity = (chain.clone(), key.clone_key());
         let acceptor = acceptor(identity, Arc::clone(&roots), options.clients).map_err(unusable)?;
@@ -269,7 +270,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, WatchedErro
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     match certificates {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        _ => Err(wrong(path, "no PEM file with certificates")),
+        _ => Err(WatchedError::content(path, "no PEM file with certificates")),
     }
 }
 
@@ -298,10 +299,6 @@ impl ExpiredOnce {
     fn is_new(&mut self, expires: i64, now: i64) -> bool {
         expires <= now && self.0.replace(expires) != Some(expires)
     }
-}
-
-fn wrong(path: &Path, problem: impl ToString) -> WatchedError {
-    WatchedError::Content { path: path.to_owned(), problem: problem.to_string() }
 }
 
 #[cfg(test)]

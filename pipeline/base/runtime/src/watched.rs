@@ -52,6 +52,10 @@ pub enum WatchedError {
 }
 
 impl WatchedError {
+    pub(crate) fn content(path: &Path, problem: impl ToString) -> Self {
+        Self::Content { path: path.to_owned(), problem: problem.to_string() }
+    }
+
     /// The file.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -265,7 +269,7 @@ pub fn read_file(path: &Path) -> Result<String, WatchedError> {
     let bytes = std::fs::metadata(path).map_err(failed)?.len();
     if bytes > FILE_BYTES_MAX {
         let problem = format!("it has {bytes} bytes, more than {FILE_BYTES_MAX}");
-        return Err(WatchedError::Content { path: path.to_owned(), problem });
+        return Err(WatchedError::content(path, problem));
     }
     std::fs::read_to_string(path).map_err(failed)
 }

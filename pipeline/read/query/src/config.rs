@@ -141,7 +141,7 @@ settings! {
         history_ca_file: PathBuf = PathBuf::new(),
         /// Client certificate (PEM) for mutual TLS with Tempo.
         history_certificate_file: PathBuf = PathBuf::new(),
-        /// Private key (PEM, PKCS #8) of that client certificate.
+        /// Private key (PEM) of that client certificate.
         history_key_file: PathBuf = PathBuf::new(),
         /// Ask Tempo although `vivace redact` has removed traces. Set it once they are removed from Tempo, too.
         history_despite_redactions: bool = false,

@@ -3,7 +3,6 @@
 //! Guarantee: files that do not fit together are not used; the certificates before them stay.
 
 use std::error::Error;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,10 +12,10 @@ use bytes::Bytes;
 use http::{HeaderMap, header};
 use parking_lot::Mutex;
 use reqwest::redirect::Policy;
-use reqwest::{Certificate, Client, Identity, Url};
+use reqwest::{Client, Url};
 use tokio::time::Instant;
-use vivace_model::{Secret, causes};
-use vivace_runtime::{Watched, WatchedError, configured_header, read_file, without_echoes};
+use vivace_model::causes;
+use vivace_runtime::{ClientTls, Watched, WatchedError, configured_header, without_echoes};
 
 use super::Receiver;
 use super::answer::WriteResponse;
@@ -45,27 +44,13 @@ pub(crate) struct HttpReceiver {
 #[derive(Clone, Debug)]
 struct CertifiedClient {
     client: Client,
-    files: Files,
+    tls: ClientTls,
 }
 
 impl PartialEq for CertifiedClient {
     fn eq(&self, other: &Self) -> bool {
-        self.files == other.files
+        self.tls == other.tls
     }
-}
-
-/// The files of a target.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Files {
-    ca_certificates: Option<PemFile>,
-    /// Certificate and key.
-    identity: Option<(PemFile, PemFile)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct PemFile {
-    path: PathBuf,
-    text: Secret,
 }
 
 impl HttpReceiver {
@@ -106,70 +91,34 @@ fn certified_client(
     let path = certificate.or(target.ca_file.as_ref()).cloned().unwrap_or_default();
     // Building a client reads all CA certificates of the system, which takes too long to do at each check.
     let newest: Mutex<Option<CertifiedClient>> = Mutex::default();
-    Watched::load(path, move || {
-        let files = Files::read(&target)?;
+    Watched::load(path.clone(), move || {
+        let identity = target
+            .certificate_files
+            .as_ref()
+            .map(|(certificate, key)| (certificate.as_path(), key.as_path()));
+        let tls = ClientTls::read(target.ca_file.as_deref(), identity)?;
+
         let mut newest = newest.lock();
-        if let Some(known) = newest.as_ref().filter(|known| known.files == files) {
+        if let Some(known) = newest.as_ref().filter(|known| known.tls == tls) {
             return Ok(known.clone());
         }
-        let client = build(&target, headers.clone(), &files)?;
-        Ok(newest.insert(CertifiedClient { client, files }).clone())
+        let client = build(&target, headers.clone(), &tls).map_err(|error| WatchedError::Content {
+            path: path.clone(),
+            problem: format!("cannot be used for TLS: {}", causes(&error)),
+        })?;
+        Ok(newest.insert(CertifiedClient { client, tls }).clone())
     })
 }
 
-fn build(target: &TargetConfig, headers: HeaderMap, files: &Files) -> Result<Client, WatchedError> {
-    let mut client = Client::builder()
+fn build(target: &TargetConfig, headers: HeaderMap, tls: &ClientTls) -> reqwest::Result<Client> {
+    let client = Client::builder()
         .user_agent(USER_AGENT)
         .timeout(target.timeout)
         // A redirected request may arrive without its body.
         .redirect(Policy::none())
         .tls_danger_accept_invalid_certs(target.is_tls_unchecked)
         .default_headers(headers);
-    if let Some(file) = &files.ca_certificates {
-        let ca_certificates = Certificate::from_pem_bundle(file.bytes());
-        let ca_certificates = ca_certificates.map_err(|error| unusable(&file.path, &error))?;
-        if ca_certificates.is_empty() {
-            let problem = "no PEM file with certificates".to_owned();
-            return Err(WatchedError::Content { path: file.path.clone(), problem });
-        }
-        client = client.tls_certs_merge(ca_certificates);
-    }
-    let mut path = Path::new("");
-    if let Some((certificate, key)) = &files.identity {
-        path = &certificate.path;
-        let identity = Identity::from_pkcs8_pem(certificate.bytes(), key.bytes());
-        client = client.identity(identity.map_err(|error| unusable(path, &error))?);
-    }
-    // This also checks that certificate and key belong together.
-    client.build().map_err(|error| unusable(path, &error))
-}
-
-impl Files {
-    fn read(target: &TargetConfig) -> Result<Self, WatchedError> {
-        let ca_certificates = target.ca_file.as_deref().map(PemFile::read).transpose()?;
-        let identity = match &target.certificate_files {
-            Some((certificate, key)) => Some((PemFile::read(certificate)?, PemFile::read(key)?)),
-            None => None,
-        };
-        Ok(Self { ca_certificates, identity })
-    }
-}
-
-impl PemFile {
-    fn read(path: &Path) -> Result<Self, WatchedError> {
-        Ok(Self { path: path.to_owned(), text: read_file(path)?.into() })
-    }
-
-    fn bytes(&self) -> &[u8] {
-        self.text.reveal().as_bytes()
-    }
-}
-
-fn unusable(path: &Path, error: &dyn Error) -> WatchedError {
-    WatchedError::Content {
-        path: path.to_owned(),
-        problem: format!("cannot be used for TLS: {}", causes(error)),
-    }
+    tls.for_http(client)?.build()
 }
 
 /// Headers of requests that have none of that name from the tenant.

@@ -10,13 +10,13 @@ use base64::prelude::BASE64_STANDARD;
 use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
-use reqwest::{Certificate, Client, Identity, StatusCode, Url};
+use reqwest::{Client, ClientBuilder, StatusCode, Url};
 use serde::Deserialize;
 use tokio::time::Instant;
 use vivace_api::USER_AGENT;
 use vivace_memory::Permit;
 use vivace_model::{ByteSize, Secret, causes};
-use vivace_runtime::read_file;
+use vivace_runtime::{ClientTls, read_file};
 
 use super::call::{Call, RequestKind, TempoClient, refusal};
 use super::error::{Cause, RemoteError};
@@ -27,6 +27,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Has the time of the switch. All replicas share it, so an installation recognizes its own requests by it.
 const UNTIL_HEADER: &str = "x-vivace-history-until";
+/// The settings that an error about certificates names. The rest of its message names the file.
+const TLS_SETTINGS: &str = "CA_FILE, _CERTIFICATE_FILE or _KEY_FILE";
 
 /// The client for Tempo, and what is known about that Tempo.
 #[derive(Debug)]
@@ -52,9 +54,7 @@ struct Check {
 #[derive(Debug, PartialEq, Eq)]
 struct Files {
     secret: Secret,
-    cas: Secret,
-    certificate: Secret,
-    key: Secret,
+    tls: ClientTls,
 }
 
 #[derive(Deserialize)]
@@ -193,12 +193,10 @@ pub(super) async fn keeps_tenants_apart(call: &Call) -> Result<bool, RemoteError
 
 impl Files {
     fn read(config: &Config) -> Result<Self, HistoryFileError> {
-        Ok(Self {
-            secret: read_secret("SECRET_FILE", &config.history_secret_file)?,
-            cas: read_secret("CA_FILE", &config.history_ca_file)?,
-            certificate: read_secret("CERTIFICATE_FILE", &config.history_certificate_file)?,
-            key: read_secret("KEY_FILE", &config.history_key_file)?,
-        })
+        let identity = given(&config.history_certificate_file).zip(given(&config.history_key_file));
+        let tls = ClientTls::read(given(&config.history_ca_file), identity)
+            .map_err(|error| unusable(TLS_SETTINGS, &causes(&error)))?;
+        Ok(Self { secret: read_secret(&config.history_secret_file)?, tls })
     }
 
     fn build_client(&self, config: &Config) -> Result<TempoClient, HistoryFileError> {
@@ -212,31 +210,14 @@ impl Files {
         let authorization = headers.get(AUTHORIZATION).cloned();
 
         // A redirect would take the tenants and the certificate elsewhere.
-        let mut builder = Client::builder()
+        let builder = Client::builder()
             .redirect(Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
             .default_headers(headers)
             .user_agent(USER_AGENT);
 
-        if !self.cas.is_empty() {
-            let cas = Certificate::from_pem_bundle(self.cas.reveal().as_bytes()).unwrap_or_default();
-            if cas.is_empty() {
-                return Err(unusable("CA_FILE", "it has no certificates in PEM"));
-            }
-            builder = builder.tls_certs_only(cas);
-        }
-
-        let unusable_identity =
-            |error: reqwest::Error| unusable("CERTIFICATE_FILE with its key (PKCS #8)", &causes(&error));
-        if !self.certificate.is_empty() {
-            let certificate = self.certificate.reveal().as_bytes();
-            let key = self.key.reveal().as_bytes();
-            let identity = Identity::from_pkcs8_pem(certificate, key).map_err(unusable_identity)?;
-            builder = builder.identity(identity);
-        }
-
-        // This also checks that certificate and key belong together.
-        let http = builder.build().map_err(unusable_identity)?;
+        let http = self.tls.for_http(builder).and_then(ClientBuilder::build);
+        let http = http.map_err(|error| unusable(TLS_SETTINGS, &causes(&error)))?;
         Ok(TempoClient { http, authorization })
     }
 
@@ -256,16 +237,18 @@ impl Files {
     }
 }
 
-/// The contents of the file that a setting names; empty if it names none.
-fn read_secret(setting: &'static str, path: &Path) -> Result<Secret, HistoryFileError> {
-    if path.as_os_str().is_empty() {
-        return Ok(Secret::default());
-    }
+/// The file that a setting names, unless the setting is empty.
+fn given(path: &Path) -> Option<&Path> {
+    (!path.as_os_str().is_empty()).then_some(path)
+}
 
-    match read_file(path) {
-        Ok(text) if text.trim().is_empty() => Err(unusable(setting, "it is empty")),
-        Ok(text) => Ok(Secret::from(text)),
-        Err(error) => Err(unusable(setting, &causes(&error))),
+/// The contents of the secret's file; empty without one.
+fn read_secret(path: &Path) -> Result<Secret, HistoryFileError> {
+    match given(path).map(read_file) {
+        None => Ok(Secret::default()),
+        Some(Ok(text)) if text.trim().is_empty() => Err(unusable("SECRET_FILE", "it is empty")),
+        Some(Ok(text)) => Ok(Secret::from(text)),
+        Some(Err(error)) => Err(unusable("SECRET_FILE", &causes(&error))),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Certificates that are renewed while requests are sent.
 
+use std::path::PathBuf;
+
 use axum::Router;
 use axum::extract::Request;
 use axum::routing::post;

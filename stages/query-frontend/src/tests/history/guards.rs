@@ -153,12 +153,8 @@ async fn tempo_gets_the_tenants_and_its_own_credential() {
         }
     }
     let config = Config { history_ca_file: secret.path().into(), ..server.config(UNTIL) };
-    assert!(
-        vivace_query::check_history_files(&config)
-            .unwrap_err()
-            .to_string()
-            .contains("HISTORY_CA_FILE cannot be used")
-    );
+    let error = vivace_query::check_history_files(&config).unwrap_err().to_string();
+    assert!(error.contains("HISTORY_CA_FILE") && error.ends_with("no PEM file with certificates"), "{error}");
 }
 
 #[tokio::test]
