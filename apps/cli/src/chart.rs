@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{exact_duration, percent};
 use vivace_model::time_units::{DAY, SECOND};
-use vivace_traceql::Grid;
-use vivace_traceql::ast::Unit;
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_syntax::ast::Unit;
 
 use super::measure::{approximate, measured};
 use super::terminal::{Line, Style, Terminal};

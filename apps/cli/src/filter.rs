@@ -9,8 +9,8 @@ use vivace_api::messages::InstantResponse;
 use vivace_api::resolve::Resolution;
 use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{Body, Field, FieldExpr, Intrinsic, Pipeline, SpansetExpr, Stage, Status};
-use vivace_traceql::parse;
+use vivace_traceql_syntax::ast::{Body, Field, FieldExpr, Intrinsic, Pipeline, SpansetExpr, Stage, Status};
+use vivace_traceql_syntax::parse;
 
 use super::api::Api;
 use super::period::parameters;

@@ -10,7 +10,7 @@ use vivace_api::resolve::{Grouping, Resolution, TypedKind};
 use vivace_input::{NamedTrace, ResourceScope, SimpleSearch};
 use vivace_keyword_parser::{KnownNames, TimeRange, Typed, Words};
 use vivace_model::{TraceId, UnixNanos};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
 
 use crate::api::{Api, UnknownRoute};
 use crate::period::parameters;
@@ -56,7 +56,7 @@ impl Meaning {
     pub(super) async fn read(api: &Api, text: &str, search: Search<'_>) -> Result<Self> {
         let meaning = match Typed::read(text) {
             Typed::TraceQl => {
-                let slowest = vivace_traceql::parse(text).is_ok_and(|query| query.asks_for_slowest());
+                let slowest = vivace_traceql_syntax::parse(text).is_ok_and(|query| query.asks_for_slowest());
                 Self { slowest, ..Self::of_traceql(text) }
             }
             Typed::Condition(query) => Self::of_traceql(&query),

@@ -3,7 +3,7 @@
 use vivace_model::counted;
 use vivace_model::quantity::{duration, estimated_duration, significant, within_margin};
 use vivace_model::time_units::SECOND;
-use vivace_traceql::ast::Unit;
+use vivace_traceql_syntax::ast::Unit;
 
 /// From this margin on, a third digit says nothing.
 const TWO_DIGITS_MARGIN: f64 = 0.01;

@@ -21,8 +21,8 @@ use vivace_api::messages::SearchProgress;
 use vivace_api::resolve::TypedKind;
 use vivace_input::{ResourceScope, SimpleSearch, narrow};
 use vivace_model::{Clock, SystemClock, UnixNanos};
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::Body;
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::Body;
 
 use self::columns::{TableOptions, TableQuery};
 use self::rounds::{Found, Question};
@@ -135,7 +135,7 @@ pub(super) async fn run(
     let options = &options;
 
     // The parsed query decides between a search and a metrics request.
-    let query = vivace_traceql::parse(&traceql)?;
+    let query = vivace_traceql_syntax::parse(&traceql)?;
     if let Body::Metrics(_) = query.body {
         ensure!(!options.slowest, "--slowest orders traces, but this query returns series: leave it out");
 
@@ -237,7 +237,7 @@ async fn show_table(
     let estimate = std::mem::take(&mut options.estimate);
     let now = SystemClock.now();
     let traceql = translate(api, meaning, &mut options, now).await?;
-    let is_search = matches!(vivace_traceql::parse(&traceql)?.body, Body::Spans(_));
+    let is_search = matches!(vivace_traceql_syntax::parse(&traceql)?.body, Body::Spans(_));
     ensure!(is_search, "a table needs a search: leave out the metrics function, and group with --by");
 
     let range = options.period.range_or_hour(now)?;
@@ -372,7 +372,7 @@ async fn translate(
             crate::print_error(&printable(&error.to_string()));
         }
 
-        let mut query = vivace_traceql::parse(&traceql)?;
+        let mut query = vivace_traceql_syntax::parse(&traceql)?;
         scope.narrow_query(&mut query);
         options.scoped = Some(ScopedQuery { query: traceql, scope: scope.clone() });
         traceql = query.to_string();
@@ -411,7 +411,7 @@ pub(super) async fn search_of(
     let now = SystemClock.now();
     let traceql = translate(api, meaning, &mut options, now).await?;
 
-    let is_metrics = matches!(vivace_traceql::parse(&traceql)?.body, Body::Metrics(_));
+    let is_metrics = matches!(vivace_traceql_syntax::parse(&traceql)?.body, Body::Metrics(_));
     ensure!(!is_metrics, "this query returns series, not traces: leave out its metrics function");
     Ok(([("q", traceql)].into_iter().chain(order(&options)).collect(), options.period.range_or_hour(now)?))
 }

@@ -9,8 +9,9 @@ use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{RangeResponse, RangeSeries};
 use vivace_model::UnixNanos;
 use vivace_model::time_units::DAY;
-use vivace_traceql::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS, Unit};
-use vivace_traceql::{Grid, LocalDays, default_step};
+use vivace_traceql_evaluation::{Grid, default_step};
+use vivace_traceql_results::LocalDays;
+use vivace_traceql_syntax::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS, Unit};
 
 use super::api::{Api, Parameters, UnknownRoute};
 use super::chart::{self, Estimated, Series};
@@ -110,7 +111,7 @@ impl MetricsQuery<'_> {
 
 /// The same metrics query, with the hint that allows estimates. A sample that it names itself stays.
 pub(super) fn with_sample_hint(traceql: &str) -> Result<String> {
-    let mut query = vivace_traceql::parse(traceql)?;
+    let mut query = vivace_traceql_syntax::parse(traceql)?;
     ensure!(
         matches!(query.body, Body::Metrics(_)),
         "--estimate is for numbers, but this query lists traces: add a function such as | rate(), or leave it out"
@@ -172,7 +173,7 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let grid = asked.grid();
     let view = View {
         has_zeros: matches!(&query.body, Body::Metrics(series) if has_zeros(series)),
-        // Tempo and Vivace 0.6 send no unit, so this calls the function that the server calls.
+        // Tempo sends no unit, so this calls the function that the server calls.
         unit: query.units().map_or(Unit::Number, |units| units.values),
         grid,
         now: *now,
@@ -391,10 +392,10 @@ mod tests {
         let endpoint = Some(listener.local_addr().unwrap().to_string());
         let api =
             Api::new(crate::api::QUERY_API, &crate::Options { endpoint, ..Default::default() }).unwrap();
-        let answer = axum::routing::get(async || r#"{"message":"from the old server"}"#);
+        let answer = axum::routing::get(async || r#"{"message":"from Tempo"}"#);
         let server = axum::serve(listener, axum::Router::new().route("/api/metrics/query_range", answer));
         let (text, now) = ("{ } | compare({ status = error })", UnixNanos::from_secs(100));
-        let query = vivace_traceql::parse(text).unwrap();
+        let query = vivace_traceql_syntax::parse(text).unwrap();
         let asked = MetricsQuery {
             alike: false,
             text,
@@ -409,14 +410,15 @@ mod tests {
             shown = run(&api, &asked, Terminal::default()) => shown.unwrap(),
             ended = server => panic!("{ended:?}"),
         };
-        assert!(shown.contains("from the old server"), "{shown}");
+        assert!(shown.contains("from Tempo"), "{shown}");
     }
 
     #[test]
     fn quantiles_say_how_exact_they_are() {
         let response = message(json!({"series": [one("a", &[(100, 1.0)])]}));
-        let of =
-            |query: &str| exactness(&vivace_traceql::parse(query).unwrap(), &response, Terminal::default());
+        let of = |query: &str| {
+            exactness(&vivace_traceql_syntax::parse(query).unwrap(), &response, Terminal::default())
+        };
         let quantile = "{ } | quantile_over_time(duration, .9) | topk(1)";
         assert_eq!(of(quantile), "quantiles are within 2 %\n");
         assert_eq!(
@@ -494,7 +496,7 @@ mod tests {
 
     #[test]
     fn gaps_of_an_estimate_count_where_the_exact_answer_has_zeros() {
-        let counts_gaps = |query| matches!(&vivace_traceql::parse(query).unwrap().body, Body::Metrics(series) if has_zeros(series));
+        let counts_gaps = |query| matches!(&vivace_traceql_syntax::parse(query).unwrap().body, Body::Metrics(series) if has_zeros(series));
         assert!(["{ } | rate()", "({ } | rate()) * 60"].into_iter().all(counts_gaps));
         assert!(!["{ } | sum_over_time(duration)", "{ } | rate() | topk(1)"].into_iter().any(counts_gaps));
     }

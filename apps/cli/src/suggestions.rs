@@ -6,8 +6,8 @@ use anyhow::{Result, bail};
 use vivace_api::{QueryCheck, Suggestion};
 use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{Attribute, BinaryOp, Body, Field, FieldExpr, Literal, Pipeline, Target};
-use vivace_traceql::parse;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Body, Field, FieldExpr, Literal, Pipeline, Target};
+use vivace_traceql_syntax::parse;
 
 use super::api::Api;
 use super::terminal::{Line, Style, Terminal, printable};
@@ -53,7 +53,7 @@ pub(super) fn searched(
     terminal.uncut().note(&format!("searched {query} {during}{}", tenant.unwrap_or_default()))
 }
 
-/// What to say of an empty result if its scope is the reason. Tempo and release 0.6 do not tell.
+/// What to say of an empty result if its scope is the reason. Tempo does not tell.
 pub(super) async fn outside_scope(
     api: &Api,
     scoped: Option<&ScopedQuery>,

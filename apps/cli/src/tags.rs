@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use anyhow::{Result, ensure};
 use vivace_api::messages::{TagNamesV2, TagValuesV2};
 use vivace_model::{Clock, SystemClock};
-use vivace_traceql::ast::Attribute;
+use vivace_traceql_syntax::ast::Attribute;
 
 use super::api::{Api, JSON, print_indented};
 use super::period::{Period, parameters};

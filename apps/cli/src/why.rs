@@ -12,7 +12,7 @@ use serde_json::Value;
 use vivace_api::changes::{ChangeKind, ExplainParameters, Overview};
 use vivace_api::explain::Explanation;
 use vivace_model::{Clock, SystemClock};
-use vivace_traceql::ast::{Attribute, Field, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline};
 
 use self::explanation::Layout;
 use self::judgement::Judgement;

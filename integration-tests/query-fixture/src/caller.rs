@@ -14,7 +14,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
 use vivace_query::Config;
 use vivace_sample::Shop;
 use vivace_testkit::numbered_span;
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use crate::{Fixture, NOW, Options, TRACE, home};
 

@@ -76,7 +76,7 @@ impl Querier for Scripted {
         if let Some(search) = &mut job.search
             && matches!(search.kind, Some(Kind::WithRoles(_) | Kind::WithRevisedRoles(_)))
         {
-            vivace_traceql::unmark(search);
+            vivace_traceql_evaluation::unmark(search);
         }
 
         self.jobs.lock().push(job.clone());

@@ -21,7 +21,8 @@ use vivace_rollups::{
     Coverage, Input, Metrics, Reading, RollupFile, RollupFolder, Times, UsableFile, Window,
 };
 use vivace_spans::to_traces_data;
-use vivace_traceql::{Grid, GroupLimit, ScanPlan};
+use vivace_traceql_evaluation::{Grid, ScanPlan};
+use vivace_traceql_results::GroupLimit;
 
 use crate::damage::files;
 use crate::sabotage::Sabotage;

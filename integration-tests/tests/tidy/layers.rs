@@ -15,8 +15,8 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-model", "vivace-parquet", "vivace-sample", "vivace-testkit"],
     &["vivace-api", "vivace-memory", "vivace-otlp"],
     &["vivace-trace"],
-    &["vivace-spans", "vivace-trace-file"],
-    &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
+    &["vivace-spans", "vivace-trace-file", "vivace-traceql-syntax"],
+    &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql-evaluation"],
     &[
         "vivace-block-builder",
         "vivace-compaction",
@@ -25,6 +25,7 @@ const LAYERS: &[&[&str]] = &[
         "vivace-access",
         "vivace-input",
         "vivace-job",
+        "vivace-traceql-results",
     ],
     &["vivace-digest", "vivace-saved", "vivace-keyword-parser"],
     &["vivace-rollups"],
@@ -176,8 +177,11 @@ mod tests {
 
     #[test]
     fn a_lower_crate_that_uses_a_higher_one_is_found() {
-        assert_eq!(found("pipeline/traceql", "pipeline/formats/spans", None), "");
-        assert!(found("pipeline/formats/spans", "pipeline/traceql", None).ends_with("not below it"));
+        assert_eq!(found("pipeline/traceql/traceql-evaluation", "pipeline/formats/spans", None), "");
+        assert!(
+            found("pipeline/formats/spans", "pipeline/traceql/traceql-evaluation", None)
+                .ends_with("not below it")
+        );
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use vivace_model::TenantId;
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use self::claims_in_use::ClaimsInUse;
 use self::machines::{CLIENT_CLAIMS, is_machine};

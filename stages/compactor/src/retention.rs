@@ -22,7 +22,7 @@ use vivace_model::{
 };
 use vivace_proto::internal::{Search, TracesKind, search};
 use vivace_spans::{ASSEMBLE_COLUMNS, unfolded};
-use vivace_traceql::{ScanPlan, Spans};
+use vivace_traceql_evaluation::{ScanPlan, Spans};
 
 /// OTLP's number of an error.
 const ERROR: i32 = 2;

@@ -3,7 +3,7 @@
 
 use regex::Regex;
 use vivace_model::{FilterPolicy, MatchType, PolicyAttribute, PolicyMatch, PolicyValue};
-use vivace_traceql::from_go_syntax;
+use vivace_traceql_syntax::from_go_syntax;
 
 use crate::spans::{AttributeValue, SpanView};
 

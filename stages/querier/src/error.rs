@@ -12,7 +12,7 @@ use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, WorkEnd, causes};
 use vivace_proto::internal::{BLOCK_METADATA, out_of_time};
 use vivace_runtime::{Injected, Panicked};
-use vivace_traceql::EvalError;
+use vivace_traceql_evaluation::EvalError;
 
 /// Why a job has no answer.
 #[derive(Debug, thiserror::Error)]

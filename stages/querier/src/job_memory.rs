@@ -1,5 +1,5 @@
 //! The memory of one search job: recent data, groups, and columns that were read.
-//! Owns: reserving it, and waiting for it. Does not own: limits of a job (vivace-traceql) and of the process
+//! Owns: reserving it, and waiting for it. Does not own: limits of a job (vivace-traceql-results) and of the process
 //! (vivace-memory).
 //! Shared with the work of the job: it is released when the last running step ends, even if the job was cancelled.
 

@@ -29,7 +29,7 @@
 //!
 //! Owns: the table of partition owners, the fallback to the log if no owner answers, the limits of a job.
 //! Does not own: planning jobs, the View, merging their results (vivace-query); the messages of search jobs
-//! (vivace-job); reading a block (vivace-block); the meaning of a query (vivace-traceql); recent data itself
+//! (vivace-job); reading a block (vivace-block); the meaning of a query (vivace-traceql-evaluation); recent data itself
 //! (vivace-block-builder).
 //! Guarantee: the answer of a job about recent data has every record from the requested offset up to the offset that it
 //! names, each once. That offset is not below the end of the log when the job began, if that end could be read.

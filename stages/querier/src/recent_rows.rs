@@ -24,7 +24,7 @@ use vivace_model::{Offset, TenantId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{self, RecentSharding, ScanBlock, SearchJobMetrics};
-use vivace_traceql::{PlanKind, ScanPlan};
+use vivace_traceql_evaluation::{PlanKind, ScanPlan};
 
 use self::compressed::{KeepShare, ShareRows, halves};
 use self::query::RowsQuery;
@@ -260,7 +260,7 @@ impl RecentRows<'_> {
         if let Some(Kind::Series(kind)) = &mut search.kind {
             kind.limits_joins |= self.search.is_gap;
         }
-        vivace_traceql::mark_roles(&mut search);
+        vivace_traceql_evaluation::mark_roles(&mut search);
 
         let plan = &self.search.plan;
         let query = RowsQuery {

@@ -1,6 +1,6 @@
 //! Evaluates a search on row groups of blocks, on recent data and on digests.
 //! Owns: which scan units are read, and how: single spans, full traces, or given traces.
-//! Does not own: the meaning of a query (vivace-traceql), reading a block (vivace-block), the job (`jobs`).
+//! Does not own: the meaning of a query (vivace-traceql-evaluation), reading a block (vivace-block), the job (`jobs`).
 //! Guarantee: each span of the job's blocks and recent data is evaluated once; the answer does not depend on timing.
 //!
 //! | folder | tasks | what it does |
@@ -39,8 +39,9 @@ use vivace_job::{FollowUp, JobOutcome};
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{SampleRate, ScanBlock, SearchJobMetrics, Subjob};
-use vivace_traceql::joins::PARENT_REACH;
-use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
+use vivace_traceql_evaluation::joins::PARENT_REACH;
+use vivace_traceql_evaluation::{PlanKind, ScanPlan, TraceOrder};
+use vivace_traceql_results::{Collector, GroupLimit};
 
 use self::evaluation::{Evaluation, UnitTask};
 pub(crate) use self::full_traces::{NamedTrace, RareTraces, Subset, TraceChoice};

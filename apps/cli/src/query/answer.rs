@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use vivace_api::messages::{Advice, SearchError, SearchProgress};
 use vivace_api::{Number, Suggestion};
 use vivace_model::UnixNanos;
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 /// One line of a streamed search, or the sum of several. Most fields are those of [`SearchProgress`].
 #[derive(Default, Deserialize)]

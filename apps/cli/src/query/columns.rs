@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use reqwest::Url;
 use serde::Deserialize;
@@ -10,10 +10,10 @@ use vivace_api::resolve::Grouping;
 use vivace_api::table::Table;
 use vivace_keyword_parser::{KnownNames, Typed, Words};
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::Intrinsic;
+use vivace_traceql_syntax::ast::Intrinsic;
 
 use super::text_table::draw;
-use crate::api::{Api, Parameters, UnknownRoute};
+use crate::api::{Api, Parameters};
 use crate::period::{page_range, parameters};
 use crate::scope::{HOW_TO_HIDE_HEALTH_CHECKS, with_health_checks};
 use crate::suggestions::{self, ScopedQuery};
@@ -187,10 +187,7 @@ pub(super) async fn run(
         "--estimate is for groups, and not for CSV"
     );
 
-    let text = match fetch(api, options, query, terminal).await {
-        Err(error) if error.is::<UnknownRoute>() => Err(error).context("this server is too old for tables"),
-        text => text,
-    }?;
+    let text = fetch(api, options, query, terminal).await?;
     Ok((text, api.page(&["search"], &options.page_parameters(query)?)))
 }
 

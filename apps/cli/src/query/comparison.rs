@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use vivace_api::messages::InstantResponse;
 use vivace_input::{ResourceScope, SimpleSearch};
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query};
+use vivace_traceql_syntax::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query};
 
 use crate::api::Api;
 use crate::meaning::{Meaning, Search};
@@ -20,7 +20,7 @@ pub(super) async fn query(
     range: &Range<UnixNanos>,
     scope: &ResourceScope,
 ) -> Result<String> {
-    let Query { body: Body::Spans(spans), hints } = vivace_traceql::parse(search)? else {
+    let Query { body: Body::Spans(spans), hints } = vivace_traceql_syntax::parse(search)? else {
         bail!("--compare needs a search, but this query returns series: leave it out")
     };
 
@@ -32,7 +32,7 @@ pub(super) async fn query(
         selection = selection.and(is_slow(api, &spans, range).await?);
     }
 
-    let comparison = vivace_traceql::parse(&format!("{spans} | compare({selection})"))?;
+    let comparison = vivace_traceql_syntax::parse(&format!("{spans} | compare({selection})"))?;
     Ok(Query { hints, ..comparison }.to_string())
 }
 

@@ -8,7 +8,7 @@ use vivace_api::messages::{OutlineSummary, SearchResponse, Spanset, Trace};
 use vivace_model::UnixNanos;
 use vivace_proto::internal::label_value::Value;
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 
 use super::super::api::Api;
 use crate::period::parameters;

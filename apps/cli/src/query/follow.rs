@@ -10,8 +10,8 @@ use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep};
 use vivace_api::resolve::TypedKind;
 use vivace_model::{Clock, SystemClock, UnixNanos};
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::Body;
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::Body;
 
 use super::answer::JsonTrace;
 use super::rounds::{self, Question};
@@ -51,7 +51,7 @@ async fn follow(api: &Api, mut options: QueryOptions, terminal: Terminal) -> Res
     let period = options.period.or_named(meaning.range.as_ref());
     ensure!(period.is_open(), "--follow needs a period that ends now, such as `today` or `last 15m`");
 
-    let is_search = matches!(vivace_traceql::parse(&meaning.query)?.body, Body::Spans(_));
+    let is_search = matches!(vivace_traceql_syntax::parse(&meaning.query)?.body, Body::Spans(_));
     let is_ranked =
         options.slowest || meaning.slowest || options.compare.is_some() || meaning.groups.is_some();
 

@@ -11,12 +11,12 @@ use anyhow::{Result, bail};
 use reqwest::StatusCode;
 use vivace_api::messages::SearchError;
 use vivace_model::{UnixNanos, counted};
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use super::answer::Answer;
 use crate::api::{Api, Parameters, timeout_message};
 use crate::period::parameters;
-use crate::progress::StatusLine;
+use crate::progress::Progress;
 use crate::terminal::printable;
 use crate::{memory, suggestions, times};
 
@@ -74,7 +74,7 @@ impl Question {
 /// Searches until all is done, or `interrupted` ends. The message of the answer says what is missing.
 pub(super) async fn search(api: &Api, question: &Question, interrupted: impl Future) -> Result<Found> {
     let mut interrupted = std::pin::pin!(interrupted);
-    let mut status = StatusLine::default();
+    let status = Progress::of_text();
     let mut found = Found::default();
     let mut continuation = None;
 
@@ -87,7 +87,7 @@ pub(super) async fn search(api: &Api, question: &Question, interrupted: impl Fut
             if line.searched_since().is_some() || latest.searched_since().is_none() {
                 latest = line;
             }
-            status.show(&found.progress(&latest, question.limit));
+            status.show(found.progress(&latest, question.limit));
         };
 
         let result = tokio::select! {
@@ -240,7 +240,7 @@ mod tests {
     use axum::http::Uri;
     use serde_json::{Value, json};
     use vivace_model::time_units::SECOND;
-    use vivace_traceql::TraceOrder::{Newest, Slowest};
+    use vivace_traceql_evaluation::TraceOrder::{Newest, Slowest};
 
     use super::*;
     use crate::{Options, QUERY_API};
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_timeout_of_a_server_without_continuations_is_no_empty_answer() {
+    async fn a_timeout_without_a_continuation_is_no_empty_answer() {
         let (found, requests) = try_search_with(&[&[timeout(None)]], Slowest, 1, pending::<()>()).await;
 
         assert_eq!(found.err().unwrap().to_string(), TOO_SLOW);

@@ -11,7 +11,7 @@ use vivace_api::{KeyValue, PROTOBUF};
 use vivace_otlp::decoded;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::tempopb::Trace;
-use vivace_traceql::ast::{Body, Literal};
+use vivace_traceql_syntax::ast::{Body, Literal};
 
 use crate::api::{Api, Parameters};
 use crate::memory;
@@ -77,7 +77,7 @@ impl Both {
 
     /// A search or a metrics query. Adds some of the traces that it finds to `ids`.
     pub(super) async fn query(&self, query: &str, ids: &mut Vec<String>) -> Row {
-        match vivace_traceql::parse(query).map(|parsed| parsed.body) {
+        match vivace_traceql_syntax::parse(query).map(|parsed| parsed.body) {
             Ok(Body::Metrics(_)) => self.metrics(query, query).await,
             Ok(Body::Spans(_)) => {
                 let mut seconds = self.seconds.clone();
@@ -199,7 +199,7 @@ fn asked(query: &str, seconds: &Range<u64>) -> Parameters {
 
 /// Vivace's own quantiles are more exact, and would differ.
 fn with_tempo_quantiles(query: &str) -> Result<String> {
-    let mut query = vivace_traceql::parse(query)?;
+    let mut query = vivace_traceql_syntax::parse(query)?;
     query.hints.push(("buckets".to_owned(), Literal::Text("tempo".into())));
     Ok(query.to_string())
 }
@@ -283,7 +283,7 @@ mod tests {
         for end in ["", "with(exemplars=false)", "// slow"] {
             let query =
                 with_tempo_quantiles(&format!("{{ }} | quantile_over_time(duration, .5) {end}")).unwrap();
-            assert!(vivace_traceql::parse(&query).unwrap().wants_tempo_quantiles(), "{query}");
+            assert!(vivace_traceql_syntax::parse(&query).unwrap().wants_tempo_quantiles(), "{query}");
         }
     }
 }

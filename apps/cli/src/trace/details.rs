@@ -10,7 +10,7 @@ use vivace_otlp::value::{AnyValue, ValueError};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::Span;
 use vivace_trace::find::Matcher;
-use vivace_traceql::ast::Kind;
+use vivace_traceql_syntax::ast::Kind;
 
 use super::super::terminal::{Line, Style};
 use super::node::Node;

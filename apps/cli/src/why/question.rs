@@ -9,7 +9,7 @@ use vivace_api::explain::{Baseline, Explanation};
 use vivace_input::{ResourceScope, SimpleSearch};
 use vivace_keyword_parser::{KnownNames, TimeRange, Words};
 use vivace_model::{UnixNanos, go_duration};
-use vivace_traceql::ast::{Body, FieldExpr, MetricsExpr, Pipeline, Query};
+use vivace_traceql_syntax::ast::{Body, FieldExpr, MetricsExpr, Pipeline, Query};
 
 use crate::api::{Api, Parameters};
 use crate::changes::{self, Subject};
@@ -188,7 +188,7 @@ impl WhyOptions {
 
 /// Any TraceQL for those of its spans that also meet the conditions. Its hints mean nothing to an explanation.
 fn narrowed(query: &str, conditions: &[FieldExpr]) -> Result<String> {
-    let mut body = vivace_traceql::parse(query)?.body;
+    let mut body = vivace_traceql_syntax::parse(query)?.body;
     match &mut body {
         Body::Spans(spans) => narrow_spans(spans, conditions),
         Body::Metrics(series) => narrow_series(series, conditions),
@@ -235,8 +235,8 @@ pub(super) fn for_page(mut question: Parameters, Explanation { window, .. }: &Ex
 
 #[cfg(test)]
 mod tests {
-    use vivace_traceql::ast::{Field, Intrinsic};
-    use vivace_traceql::parse;
+    use vivace_traceql_syntax::ast::{Field, Intrinsic};
+    use vivace_traceql_syntax::parse;
 
     use super::*;
 

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use vivace_access::Mask;
 use vivace_model::TenantId;
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use super::history::History;
 use super::traces::{ODD_EVERY, one_of};

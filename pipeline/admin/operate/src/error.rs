@@ -7,7 +7,7 @@ use vivace_ledger::LedgerError;
 use vivace_log::LogError;
 use vivace_model::ErrorKind;
 use vivace_saved::SavedError;
-use vivace_traceql::EvalError;
+use vivace_traceql_evaluation::EvalError;
 
 /// Errors of the operator's commands.
 #[derive(Debug, thiserror::Error)]

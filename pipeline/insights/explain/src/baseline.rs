@@ -11,7 +11,7 @@ use vivace_summaries::latency::{latency_of, rounded_down};
 use vivace_summaries::roles::is_request;
 use vivace_summaries::{Latency, Scope};
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Status, Target};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Status, Target};
 
 use super::question::Question;
 use super::request_query::RequestQuery;

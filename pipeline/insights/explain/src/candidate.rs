@@ -2,7 +2,7 @@
 
 use vivace_api::changes::Culprit;
 use vivace_api::explain::FindingKind;
-use vivace_traceql::ast::FieldExpr;
+use vivace_traceql_syntax::ast::FieldExpr;
 
 use super::fact::Fact;
 use super::statistics::{BASELINE, Observation, Observations, SIGNIFICANT_SCORE, WINDOW};

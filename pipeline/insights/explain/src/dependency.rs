@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use vivace_summaries::addresses::Target;
 use vivace_summaries::samples::name_and_database;
-use vivace_traceql::ast::{Field, FieldExpr, Intrinsic};
+use vivace_traceql_syntax::ast::{Field, FieldExpr, Intrinsic};
 
 use super::outlined_trace::Source;
 

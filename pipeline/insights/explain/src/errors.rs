@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use vivace_model::IndirectSort;
-use vivace_traceql::ast::{Field, Intrinsic};
+use vivace_traceql_syntax::ast::{Field, Intrinsic};
 
 use super::candidate::{Candidate, Cohorts, MINOR};
 use super::dependency::{self, Dependency};

@@ -7,7 +7,7 @@ use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_summaries::plain::text;
 use vivace_trace::roles::keys::{HTTP_STATUS, RPC_STATUS};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Target};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Target};
 
 use super::outlined_trace::Source;
 use super::requests::Requests;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use vivace_summaries::plain::text;
-use vivace_traceql::ast::{Attribute, Field};
+use vivace_traceql_syntax::ast::{Attribute, Field};
 
 use super::candidate::{Candidate, Cohorts};
 use super::fact::{Fact, SlowInstance};

@@ -63,7 +63,7 @@ use vivace_model::nanos;
 use vivace_model::time_units::MILLISECOND;
 use vivace_query::{Caller, Coverage, Engine, QueryError, QueryResult, Sample, SampleRequest, compute};
 use vivace_summaries::Scope;
-use vivace_traceql::ast::Query;
+use vivace_traceql_syntax::ast::Query;
 
 use self::baseline::Breadth;
 pub use self::baseline::with_any_outcome;

@@ -9,7 +9,7 @@ use vivace_incidents::changes::findings::incidents_in;
 use vivace_incidents::changes::report::{change_of, sort};
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_summaries::Scope;
-use vivace_traceql::ast::{BinaryOp, FieldExpr};
+use vivace_traceql_syntax::ast::{BinaryOp, FieldExpr};
 
 use super::{RequestQuery, wording};
 

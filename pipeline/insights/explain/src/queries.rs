@@ -8,7 +8,7 @@ use vivace_model::conventions::attribute_keys;
 use vivace_proto::otlp::trace::Span;
 use vivace_summaries::plain::{status_of, text};
 use vivace_trace::roles::keys::{HTTP_STATUS, RPC_STATUS};
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Target,
 };
 

@@ -7,7 +7,7 @@ use vivace_api::changes::Culprit;
 use vivace_incidents::Detection;
 use vivace_model::UnixNanos;
 use vivace_query::{CompleteTime, QueryError};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
 use super::request_query::RequestQuery;
 use super::statistics::{BASELINE, WINDOW};

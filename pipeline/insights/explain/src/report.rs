@@ -6,7 +6,7 @@ use vivace_api::explain::{Example, Explanation, Finding, FindingKind, Side};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::Sample;
 use vivace_summaries::samples::{service_name, with_roles};
-use vivace_traceql::ast::Query;
+use vivace_traceql_syntax::ast::Query;
 
 use super::candidate::{Candidate, Cohorts};
 use super::fact::Fact;

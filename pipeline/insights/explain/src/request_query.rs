@@ -5,7 +5,7 @@
 use std::mem::replace;
 
 use vivace_query::QueryError;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Body, FieldExpr, MetricsExpr, Pipeline, Query, Relation, SpansetExpr, SpansetOp, Stage,
 };
 
@@ -41,7 +41,8 @@ impl RequestQuery {
             return Ok(Self::default());
         }
 
-        let query = vivace_traceql::parse(text).map_err(|error| QueryError::Invalid(error.to_string()))?;
+        let query =
+            vivace_traceql_syntax::parse(text).map_err(|error| QueryError::Invalid(error.to_string()))?;
         Ok(Self::of(&query))
     }
 
@@ -231,7 +232,7 @@ fn returned_operands(spansets: &mut SpansetExpr, decides_others: bool) -> Vec<Re
 
 #[cfg(test)]
 mod tests {
-    use vivace_traceql::ast::{Attribute, Field};
+    use vivace_traceql_syntax::ast::{Attribute, Field};
 
     use super::*;
 
@@ -288,8 +289,8 @@ mod tests {
 
             let narrowed = query.with(vec![Attribute::span("x").equals(1)]).text();
             assert_eq!(
-                vivace_traceql::parse(&narrowed).unwrap(),
-                vivace_traceql::parse(expected).unwrap(),
+                vivace_traceql_syntax::parse(&narrowed).unwrap(),
+                vivace_traceql_syntax::parse(expected).unwrap(),
                 "{text}"
             );
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use vivace_api::explain::{FindingKind, NodeKind};
 use vivace_model::IndirectSort;
 use vivace_model::time_units::MILLISECOND;
-use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
+use vivace_traceql_syntax::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
 use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
 use super::errors::commonest_reason;

@@ -7,7 +7,7 @@ use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
 use vivace_api::explain::FindingKind;
 use vivace_model::IndirectSort;
 use vivace_summaries::differences::{AttributeCounts, SpanWeights, rank};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Status};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Status};
 
 use super::candidate::Candidate;
 use super::fact::Fact;

@@ -24,8 +24,8 @@ use vivace_model::UnixNanos;
 use vivace_query::{Caller, Engine, Groups, QueryError, Reports, SearchRequest, compute};
 use vivace_summaries::Scope;
 use vivace_summaries::timeline::millis;
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::{Field, FieldExpr};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Field, FieldExpr};
 
 pub use self::rule::{Rule, RuleError};
 pub use self::state::{Alert, Alerts, FailureCause, GroupDetail, GroupDetails};

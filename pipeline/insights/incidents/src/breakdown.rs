@@ -15,8 +15,8 @@ use vivace_summaries::name::Name;
 use vivace_summaries::roles::latency_flags;
 use vivace_summaries::timeline::{Axis, millis};
 use vivace_summaries::{By, Scope};
-use vivace_traceql::Accuracy;
-use vivace_traceql::ast::{Attribute, Pipeline};
+use vivace_traceql_results::Accuracy;
+use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
 use crate::changes::presence::arrival;
 use crate::changes::report::trend_of;

@@ -15,7 +15,7 @@ use vivace_detector::{Identity, Incident};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_query::QueryError;
 use vivace_summaries::Scope;
-use vivace_traceql::ast::FieldExpr;
+use vivace_traceql_syntax::ast::FieldExpr;
 
 pub use self::stall::{Stall, StallCause};
 pub use self::watched::Watched;
@@ -76,7 +76,7 @@ pub struct Recorded {
     pub stalls: Vec<Stall>,
     /// The incidents of alerts, without their answers.
     pub alerts: Vec<Change>,
-    /// What is left of incidents after a redaction, and those of release 0.5. Replayed incidents take their ids.
+    /// What is left of incidents after a redaction or an import. Replayed incidents take their ids.
     pub identities: Vec<Identity>,
     /// The ids that somebody was told of. They stay listed even if a replay does not confirm them.
     pub sent: BTreeSet<String>,

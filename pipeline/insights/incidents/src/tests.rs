@@ -21,4 +21,4 @@ use vivace_query::Config;
 use vivace_query_fixture::caller::{BEGIN, Caller, S, encoded, list, span, texts, word};
 use vivace_query_fixture::{NOW, Options, expire_catalogs, home};
 use vivace_testkit::{attribute, of_service};
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;

@@ -6,7 +6,7 @@ use vivace_proto::internal::label_value::Value;
 use vivace_query::QueryError;
 use vivace_summaries::Scope;
 use vivace_summaries::roles::is_request;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Stage};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Stage};
 
 use super::newest::newest_spans;
 

@@ -33,8 +33,8 @@ use vivace_summaries::Scope;
 use vivace_summaries::latency::{rounded_down, tally_of};
 use vivace_summaries::roles::{latency_flags, requests_of};
 use vivace_trace::outline::WaitRows;
-use vivace_traceql::TEXT_BYTES_MAX;
-use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
+use vivace_traceql_syntax::TEXT_BYTES_MAX;
+use vivace_traceql_syntax::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
 
 use self::values::ValueSearch;
 

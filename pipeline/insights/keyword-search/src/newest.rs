@@ -6,8 +6,8 @@ use vivace_model::UnixNanos;
 use vivace_proto::internal::FoundSpan;
 use vivace_query::{QueryError, Reports, SearchRequest};
 use vivace_summaries::Scope;
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::{Pipeline, Query};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Pipeline, Query};
 
 /// Number of traces that are looked at. A search stops once it has them.
 const TRACES: u32 = 10;

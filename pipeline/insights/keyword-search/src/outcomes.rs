@@ -12,7 +12,7 @@ use vivace_summaries::Scope;
 use vivace_summaries::outcome::has_outcome;
 use vivace_trace::roles::Outcome;
 use vivace_trace::roles::keys::HTTP_STATUS;
-use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline, Status};
+use vivace_traceql_syntax::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline, Status};
 
 /// The codes with which an HTTP server refuses a request.
 const REFUSAL_CODES: Range<i64> = 400..500;

@@ -16,7 +16,7 @@ use vivace_endpoint::serving::endpoint::Endpoint;
 use vivace_input::NamedTrace;
 use vivace_query::{QueryError, compute};
 use vivace_summaries::routes::window::ScopeParameters;
-use vivace_traceql::ast::{Body, FieldExpr, Query};
+use vivace_traceql_syntax::ast::{Body, FieldExpr, Query};
 
 use crate::{TypedSearch, of_traces};
 

@@ -14,7 +14,9 @@ use vivace_proto::internal::label_value::Value;
 use vivace_query::QueryError;
 use vivace_suggestions::conditions::attributes_of;
 use vivace_summaries::Scope;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Literal, Pipeline, Relative, SpansetOp, Target};
+use vivace_traceql_syntax::ast::{
+    Attribute, Field, FieldExpr, Literal, Pipeline, Relative, SpansetOp, Target,
+};
 
 use super::newest::newest_spans;
 

@@ -17,7 +17,7 @@ use vivace_query::Config;
 use vivace_query_fixture::status::damage_in_status;
 use vivace_query_fixture::{Fixture, Options, TRACE_HEX, home, span, traces};
 use vivace_saved::SavedFile;
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 #[derive(Clone, Copy)]
 struct User<'a> {

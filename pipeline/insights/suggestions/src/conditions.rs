@@ -1,11 +1,11 @@
 //! Takes queries apart into their conditions, and makes new ones.
 //! The parts of a query are mutable references, so that callers can correct them in place.
 
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
     ScalarExpr, SpansetExpr, SpansetOp, Stage,
 };
-use vivace_traceql::parse;
+use vivace_traceql_syntax::parse;
 
 /// The condition of `{ }`, which all spans meet.
 pub(super) const ALWAYS: FieldExpr = FieldExpr::Literal(Literal::Bool(true));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use vivace_keyword_parser::with_wildcards;
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, Pipeline, Relation, SecondStage,
     SpansetExpr, SpansetOp, Stage,
 };

@@ -1,8 +1,8 @@
 //! Collects what is wrong with a query, and the query with all corrections.
 
 use vivace_api::Suggestion;
-use vivace_traceql::ast::{FieldExpr, Query};
-use vivace_traceql::parse;
+use vivace_traceql_syntax::ast::{FieldExpr, Query};
+use vivace_traceql_syntax::parse;
 
 use super::conditions::comparisons;
 use super::reasons::Reason;
@@ -153,7 +153,7 @@ pub(super) fn printed(query: &Query) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use vivace_traceql::ast::Literal;
+    use vivace_traceql_syntax::ast::Literal;
 
     use super::*;
 

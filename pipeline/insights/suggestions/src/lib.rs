@@ -40,7 +40,8 @@ use vivace_api::{OutsideScope, QueryCheck, QueryPosition, Suggestion};
 use vivace_input::ResourceScope;
 use vivace_query::{QueryError, compute};
 use vivace_runtime::caught;
-use vivace_traceql::{ParseError, Series, parse};
+use vivace_traceql_results::Series;
+use vivace_traceql_syntax::{ParseError, parse};
 
 use self::findings::{Correction, Findings};
 pub use self::lookups::SentQuery;

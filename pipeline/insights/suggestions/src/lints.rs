@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use vivace_keyword_parser::read_constant;
 use vivace_query::SAMPLE_HINTS;
-use vivace_traceql::Series;
-use vivace_traceql::ast::{
+use vivace_traceql_results::Series;
+use vivace_traceql_syntax::ast::{
     Attribute, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target,
 };
 

@@ -14,8 +14,8 @@ use vivace_proto::internal::label_value::Value;
 use vivace_query::{
     Caller, Engine, QueryError, QueryResult, Reports, SearchRequest, Tags, TagsRequest, compute,
 };
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::{Attribute, FieldExpr, Literal, Pipeline, Query};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Literal, Pipeline, Query};
 
 use super::names::{found_attributes, known_names};
 use super::values::Values;

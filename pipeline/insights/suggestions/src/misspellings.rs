@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_keyword_parser::KnownNames;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, IntrinsicType, Target};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, IntrinsicType, Target};
 
 use super::conditions::{Condition, attributes, comparisons};
 use super::findings::{Finding, Findings};

@@ -7,7 +7,7 @@ use vivace_keyword_parser::KnownNames;
 use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::FoundTagScope;
 use vivace_runtime::nearest;
-use vivace_traceql::ast::{Attribute, Target};
+use vivace_traceql_syntax::ast::{Attribute, Target};
 
 /// Longer strings are not compared letter by letter.
 const SPELLED_BYTES_MAX: usize = 100;

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 
 use vivace_api::table::Table;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, Pipeline, Target,
 };
 

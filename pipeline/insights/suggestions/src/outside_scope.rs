@@ -2,7 +2,7 @@
 
 use vivace_api::OutsideScope;
 use vivace_input::ResourceScope;
-use vivace_traceql::ast::{BinaryOp, FieldExpr, Literal, Pipeline, Query};
+use vivace_traceql_syntax::ast::{BinaryOp, FieldExpr, Literal, Pipeline, Query};
 
 use super::conditions::{Condition, pipelines};
 use super::lookups::Lookups;

@@ -5,7 +5,9 @@ use std::fmt::{self, Display, Formatter};
 
 use jiff::Timestamp;
 use vivace_model::{UnixNanos, counted};
-use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, SpansetOp, Stage, Target};
+use vivace_traceql_syntax::ast::{
+    Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, SpansetOp, Stage, Target,
+};
 
 use super::conditions::Condition;
 use super::names::{is_service_name, key};

@@ -9,8 +9,8 @@ mod functions;
 mod tokens;
 mod vocabulary;
 
-use vivace_traceql::ast::{BinaryOp, Query};
-use vivace_traceql::parse;
+use vivace_traceql_syntax::ast::{BinaryOp, Query};
+use vivace_traceql_syntax::parse;
 
 use self::functions::{BY, function};
 use self::tokens::{Token, TokenKind, bracketed, cut, find, source, split, starts_with, tokenize};

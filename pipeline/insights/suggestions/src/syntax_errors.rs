@@ -1,7 +1,7 @@
 //! Advises on a string that is not valid TraceQL: the query that was meant, or an example that fits.
 
 use vivace_api::Suggestion;
-use vivace_traceql::ast::{Attribute, Intrinsic};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic};
 
 use super::findings::{Correction, Findings, printed};
 use super::lints;
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn examples_are_valid() {
         for example in EXAMPLES.map(|(_, example)| example).into_iter().chain([USUAL_EXAMPLE]) {
-            assert!(vivace_traceql::parse(example).is_ok(), "{example}");
+            assert!(vivace_traceql_syntax::parse(example).is_ok(), "{example}");
         }
     }
 }

@@ -3,8 +3,8 @@
 mod routes;
 
 use proptest::prelude::*;
-use vivace_traceql::ast::{Attribute, Literal};
-use vivace_traceql::parse;
+use vivace_traceql_syntax::ast::{Attribute, Literal};
+use vivace_traceql_syntax::parse;
 
 use super::findings::printed;
 use super::repair::{Vocabulary, repair};

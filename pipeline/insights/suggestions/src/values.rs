@@ -1,7 +1,7 @@
 //! Compares a condition with the values that its attribute has.
 
 use vivace_keyword_parser::{escaped, in_status_class, read_constant, with_wildcards};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Literal};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Literal};
 
 use super::conditions::Condition;
 use super::findings::Finding;

@@ -2,8 +2,8 @@
 
 use vivace_query::{Group, QueryError};
 use vivace_suggestions::SentQuery;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Relation};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Relation};
 
 use crate::Scope;
 use crate::roles::POD_KEYS;

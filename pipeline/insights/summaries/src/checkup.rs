@@ -20,7 +20,7 @@ use std::cmp::Reverse;
 use vivace_api::checkup::{Check, CheckKind, Checkup, CheckupFinding};
 use vivace_model::{IndirectSort, counted};
 use vivace_query::{Coverage, Groups, QueryError, Sample, compute};
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use self::context::ContextGroupings;
 use self::sampled::Sampled;

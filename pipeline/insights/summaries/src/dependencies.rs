@@ -14,8 +14,8 @@ use vivace_keyword_parser::escaped;
 use vivace_model::IndirectSort;
 use vivace_query::{Group, GroupingId, Groups, QueryError};
 use vivace_trace::roles::{Call, peer_name, system_name};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 
 use crate::addresses::{Address, Addresses, DependencyType};
 use crate::latency::LatencyTally;

@@ -18,8 +18,8 @@ use vivace_model::UnixNanos;
 use vivace_query::{
     Caller, ESTIMATED, Engine, QueryError, QueryResult, Reports, SAMPLE_HINTS, SeriesRequest, compute,
 };
-use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
-use vivace_traceql::{Finished, Series, instant};
+use vivace_traceql_results::{Finished, Series, instant};
+use vivace_traceql_syntax::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
 
 use self::operations::MainOperations;
 pub use self::ranking::{AttributeCounts, SpanWeights, rank};

@@ -7,8 +7,8 @@ use vivace_api::environments::{Environment, Environments, HiddenByScope};
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_model::IndirectSort;
 use vivace_query::{Group, Groups, QueryError};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, Intrinsic, Pipeline};
 
 use crate::Scope;
 use crate::roles::is_request;

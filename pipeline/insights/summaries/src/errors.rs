@@ -20,8 +20,8 @@ use vivace_rollups::errors::{
     condition_at,
 };
 use vivace_trace::roles::tells_of_cancellation;
-use vivace_traceql::Accuracy;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Target};
+use vivace_traceql_results::Accuracy;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Target};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Scope;
@@ -81,7 +81,7 @@ pub struct ErrorGroup {
     pub first: String,
     /// The time of the last, in RFC 3339.
     last: String,
-    /// The trace of an example, in hex. It may be none while older queriers run.
+    /// The trace of an example, in hex. Errors from a remote source may have none.
     #[serde(rename = "traceID")]
     trace_id: Option<String>,
     /// The span of that example.

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::ErrorKind;
 use vivace_query::{GroupingId, Groups, QueryError, compute};
-use vivace_traceql::ast::{Attribute, Field, Literal, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Literal, Pipeline};
 
 use self::counts::Counts;
 use crate::Scope;

@@ -2,7 +2,7 @@
 
 use vivace_api::changes::Heatmap;
 use vivace_query::{Groups, Measures, QueryError, Stats};
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use crate::Scope;
 use crate::timeline::Axis;

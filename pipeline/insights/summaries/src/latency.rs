@@ -5,8 +5,8 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
-use vivace_traceql::ast::{Attribute, Pipeline};
-use vivace_traceql::quantile;
+use vivace_traceql_results::quantile;
+use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
 use crate::roles::{is_timed, latency_flags};
 use crate::scope::Scope;

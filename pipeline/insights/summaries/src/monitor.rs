@@ -8,8 +8,9 @@ use std::time::Duration;
 use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Group, Groups, Measures, QueryError, Stats};
-use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
-use vivace_traceql::{Grid, quantile};
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_results::quantile;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Pipeline};
 
 use crate::Scope;
 use crate::roles::{is_timed, latency_flags};

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr};
 
 /// Names of different types differ, even if they read alike.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

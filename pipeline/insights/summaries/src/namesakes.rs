@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use vivace_query::Group;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
 use crate::name::Name;
 use crate::services::service_of;

@@ -4,8 +4,8 @@
 use vivace_query::Group;
 use vivace_trace::roles::keys::{HTTP_STATUS, RPC_STATUS};
 use vivace_trace::roles::{GRPC_REFUSALS, Outcome};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
 use crate::name::Name;
 

@@ -6,7 +6,7 @@ use vivace_keyword_parser::escaped;
 use vivace_model::conventions::{STATEMENT, statement_label};
 use vivace_query::{Groups, Measures, QueryError};
 use vivace_trace::roles::without_ids;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
 
 use crate::{Latency, Scope};
 

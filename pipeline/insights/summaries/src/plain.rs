@@ -7,7 +7,7 @@ use vivace_model::UnixNanos;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
-use vivace_traceql::ast::Status;
+use vivace_traceql_syntax::ast::Status;
 
 /// The value of an attribute, without its type.
 #[derive(Clone, Copy, Debug)]

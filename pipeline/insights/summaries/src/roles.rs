@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use vivace_query::Group;
 use vivace_trace::roles::Role;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 /// The first of these keys that a resource has names its pod.
 pub const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];

@@ -26,7 +26,7 @@ use vivace_endpoint::response::reply::Reply;
 use vivace_endpoint::serving::endpoint::Endpoint;
 use vivace_query::{QueryError, Warnings};
 use vivace_suggestions::QueryOutcome;
-use vivace_traceql::ast::{Attribute, Body, Kind, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Body, Kind, Pipeline};
 
 use self::window::{RollupWindow, Window};
 use crate::service_map::Unjoined;

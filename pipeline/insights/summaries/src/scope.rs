@@ -16,8 +16,8 @@ use vivace_query::{
     Aggregate, Caller, CompleteTime, Coverage, Engine, Groups, Omission, QueryError, QueryResult, Sample,
     SampleRequest, TOO_MANY_GROUPS, Warnings, compute,
 };
-use vivace_traceql::Accuracy;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
+use vivace_traceql_results::Accuracy;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::timeline::Axis;

@@ -13,8 +13,8 @@ use serde::Serialize;
 use vivace_model::IndirectSort;
 use vivace_query::{Group, Groups, QueryError};
 use vivace_trace::roles::Call;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Relation, SpansetOp};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Relation, SpansetOp};
 
 use self::links::{DependencyCalls, LinkGroupings, Links, ServiceCalls, ServicePair};
 use self::queues::{Destination, Queue};

@@ -11,8 +11,8 @@ use vivace_model::IndirectSort;
 use vivace_model::time_units::MINUTE;
 use vivace_query::{Group, Groups, QueryError};
 use vivace_rollups::Table;
-use vivace_traceql::Grid;
-use vivace_traceql::ast::{Attribute, Intrinsic, Kind, Literal, Pipeline};
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Kind, Literal, Pipeline};
 
 use crate::latency::LatencyTally;
 use crate::name::{Name, UniqueNames};

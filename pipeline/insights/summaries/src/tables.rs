@@ -14,7 +14,7 @@ mod traces;
 use vivace_api::table::Table;
 use vivace_model::schema::AttributeScope;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, Field, Pipeline, Target};
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline, Target};
 
 pub use self::request::{BY_MAX, COLUMNS_MAX, OPTIONAL_MEASURES, TableRequest, View, parse_columns};
 use crate::Scope;

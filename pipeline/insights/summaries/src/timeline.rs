@@ -6,7 +6,7 @@ use std::ops::Range;
 use vivace_api::changes::Timeline;
 use vivace_model::UnixNanos;
 use vivace_model::time_units::{DAY, HOUR, MILLISECOND, MINUTE, SECOND};
-use vivace_traceql::Grid;
+use vivace_traceql_evaluation::Grid;
 
 /// The lengths of steps. Each divides a day; longer ones are whole days.
 const STEPS: [u64; 10] =

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use regex::{Captures, Regex};
 use vivace_model::{IdError, SpanId, TraceId};
-use vivace_traceql::ast::{Field, FieldExpr, Intrinsic};
+use vivace_traceql_syntax::ast::{Field, FieldExpr, Intrinsic};
 
 /// Hexadecimal digits of a trace id.
 const DIGITS: usize = 32;

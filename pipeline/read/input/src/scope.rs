@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use vivace_traceql::ast::{Attribute, Body, Field, FieldExpr, Intrinsic, MetricsExpr, Pipeline, Query};
+use vivace_traceql_syntax::ast::{
+    Attribute, Body, Field, FieldExpr, Intrinsic, MetricsExpr, Pipeline, Query,
+};
 
 /// The attribute of today's semantic conventions, and the older one.
 pub const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
@@ -219,7 +221,7 @@ fn has_one_of(key: &str, values: &[String]) -> FieldExpr {
 
 #[cfg(test)]
 mod tests {
-    use vivace_traceql::parse;
+    use vivace_traceql_syntax::parse;
 
     use super::*;
 

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, SpansetExpr, Stage,
 };
-use vivace_traceql::parse;
+use vivace_traceql_syntax::parse;
 
 /// Conditions that one span has to meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, Gap, Gaps, JointSearch, LookedUp, Search, SearchJob, Subjobs};
-use vivace_traceql::{mark_roles, unmark};
+use vivace_traceql_evaluation::{mark_roles, unmark};
 
 use crate::{
     Draw, FollowUp, FullTraceScan, Job, JobOutcome, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds,

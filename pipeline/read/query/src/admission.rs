@@ -10,8 +10,8 @@ use tracing::{Instrument, Span, info_span};
 use vivace_compute::{ANY_SIZE, FairPermit};
 use vivace_model::duration_text::format_duration;
 use vivace_runtime::shortened;
-use vivace_traceql::ast::FieldExpr;
-use vivace_traceql::{compile_bytes, parse_lenient_filter};
+use vivace_traceql_syntax::ast::FieldExpr;
+use vivace_traceql_syntax::{compile_bytes, parse_lenient_filter};
 
 use crate::caller::Deadline;
 use crate::{Caller, Engine, Metrics, ParsedQuery, QueryError, compute_over};

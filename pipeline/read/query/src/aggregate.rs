@@ -15,8 +15,8 @@ mod stats;
 use std::ops::Range;
 
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::Pipeline;
-use vivace_traceql::{Accuracy, SeriesMerger, ValueCounts};
+use vivace_traceql_results::{Accuracy, SeriesMerger, ValueCounts};
+use vivace_traceql_syntax::ast::Pipeline;
 
 pub use self::groups::{Group, Groups};
 use self::passes::{Pass, PassPlanner};

@@ -8,8 +8,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use vivace_compute::{ANY_SIZE, TenantContext};
 use vivace_model::{TenantId, UnixNanos};
-use vivace_traceql::ast::{Attribute, FieldExpr, Query};
-use vivace_traceql::{LimitError, VisibleSpans, compile_bytes};
+use vivace_traceql_evaluation::{LimitError, VisibleSpans};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Query};
+use vivace_traceql_syntax::compile_bytes;
 
 use crate::plan::DryRun;
 use crate::view::Snapshot;

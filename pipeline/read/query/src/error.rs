@@ -8,7 +8,8 @@ use vivace_ledger::LedgerError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, TenantError, WorkEnd, causes};
 use vivace_runtime::Panicked;
-use vivace_traceql::{EvalError, ParseError};
+use vivace_traceql_evaluation::EvalError;
+use vivace_traceql_syntax::ParseError;
 
 /// Why a query has no answer.
 #[derive(Debug, thiserror::Error)]

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use vivace_model::UnixNanos;
 use vivace_proto::internal::{FoundSeries, FoundTags, FoundTrace};
 use vivace_spans::Excerpt;
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::{Body, MetricsExpr};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Body, MetricsExpr};
 
 use crate::plain_search::PlainSearch;
 use crate::plan::SearchQuery;

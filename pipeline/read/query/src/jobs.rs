@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tonic::Code;
 use vivace_job::{Job, JobOutcome, Task};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::has_roles;
+use vivace_traceql_evaluation::has_roles;
 
 pub(crate) use self::refusals::ESTIMATE_ADVICE;
 use crate::cache::block_job::BlockJob;

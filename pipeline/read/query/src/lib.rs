@@ -78,4 +78,4 @@ pub use trace::events::TraceEvents;
 pub use trace::filter::Hierarchy;
 pub use trace::{Trace, TraceRequest};
 pub use vivace_api::Freshness;
-pub use vivace_traceql::ast::SAMPLE_HINTS;
+pub use vivace_traceql_syntax::ast::SAMPLE_HINTS;

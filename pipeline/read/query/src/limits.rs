@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use vivace_model::{ByteSize, QueryLimits, TenantId};
 use vivace_proto::internal::Extrapolation;
-use vivace_traceql::GroupLimit;
+use vivace_traceql_results::GroupLimit;
 
 use crate::{Caller, Config, Engine};
 

@@ -1,7 +1,7 @@
 //! TraceQL as the engine takes it: a syntax tree, never a bare string.
 
-use vivace_traceql::ast::Query;
-use vivace_traceql::{TEXT_BYTES_MAX, parse};
+use vivace_traceql_syntax::ast::Query;
+use vivace_traceql_syntax::{TEXT_BYTES_MAX, parse};
 
 use crate::QueryError;
 

@@ -1,15 +1,17 @@
 //! Asks Tempo and older queriers, which do not know role fields, the nearest search without them.
-//! Owns: giving their series the labels of the original search. Does not own: the nearest conditions (vivace-traceql).
+//! Owns: giving their series the labels of the original search. Does not own: the nearest conditions
+//! (vivace-traceql-evaluation).
 
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, Label, LabelValue, Search};
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{
+use vivace_traceql_evaluation::{has_roles, nearest_attribute, without_roles};
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Pipeline, Query, Relation,
     SpansetOp, Status, Target, VISIBLE_HINT,
 };
-use vivace_traceql::{has_roles, nearest_attribute, parse, without_roles};
+use vivace_traceql_syntax::parse;
 
 /// A search without role fields.
 #[derive(Debug)]

@@ -49,7 +49,7 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::Condition;
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql::{CompiledQuery, TraceContext};
+use vivace_traceql_evaluation::{CompiledQuery, TraceContext};
 
 pub(crate) use self::dry_run::{DryRun, Findings};
 pub(crate) use self::estimate::Estimator;

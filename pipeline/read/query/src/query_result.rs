@@ -11,7 +11,7 @@ use vivace_model::UnixNanos;
 use vivace_model::quantity::{estimated_count, percent};
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::JobCosts;
-use vivace_traceql::Accuracy;
+use vivace_traceql_results::Accuracy;
 
 use crate::{MemoryPermit, QueryError, RemoteGap};
 

@@ -248,14 +248,14 @@ fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
         return Err(RemoteError::new(Cause::Forbidden, reason));
     }
 
-    if vivace_traceql::has_roles_or_root(&query.search) {
+    if vivace_traceql_evaluation::has_roles_or_root(&query.search) {
         return Err(RemoteError::new(
             Cause::Unsupported,
             "Tempo does not know the roles of spans, nor root. before an attribute",
         ));
     }
     // Tempo would take a wildcard for a part of the key, and find nothing.
-    if vivace_traceql::has_wildcards_or_times(&query.search) {
+    if vivace_traceql_evaluation::has_wildcards_or_times(&query.search) {
         let reason = "Tempo knows neither * in keys nor span:startTime and span:endTime";
         return Err(RemoteError::new(Cause::Unsupported, reason));
     }

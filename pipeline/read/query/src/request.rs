@@ -10,8 +10,9 @@ use jiff::tz::TimeZone;
 use vivace_model::{UnixNanos, go_duration};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Extrapolation, SeriesKind, TracesKind};
-use vivace_traceql::ast::{Body, Literal, Query};
-use vivace_traceql::{Grid, LocalDays, TraceOrder, check_points, default_step};
+use vivace_traceql_evaluation::{Grid, TraceOrder, check_points, default_step};
+use vivace_traceql_results::LocalDays;
+use vivace_traceql_syntax::ast::{Body, Literal, Query};
 
 use crate::plan::SearchQuery;
 use crate::{Caller, Config, ParsedQuery, QueryError};

@@ -23,7 +23,7 @@ use vivace_model::quantity::estimated_count;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::internal::DrawnTrace;
 use vivace_proto::otlp::trace::{Span, TracesData};
-use vivace_traceql::draw::thin;
+use vivace_traceql_results::draw::thin;
 
 use self::draw::{Drawn, Population};
 use crate::query_result::Reply;

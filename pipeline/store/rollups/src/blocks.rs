@@ -16,7 +16,7 @@ use vivace_digest::DigestError;
 use vivace_model::scan::{Projection, TimeRange, widened};
 use vivace_model::time_units::SECOND;
 use vivace_model::{Partition, UnixNanos};
-use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
+use vivace_traceql_evaluation::joins::{CLOSE_SLACK, PARENT_REACH};
 
 pub use self::distant::Distant;
 use self::fragments::{FoundRowGroup, Fragment, Fragments, Pass};

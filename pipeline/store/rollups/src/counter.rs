@@ -15,9 +15,9 @@ use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{START_TIME, TRACE_STATE};
 use vivace_model::time_units::HOUR;
 use vivace_spans::{ASSEMBLE_COLUMNS, numbers};
-use vivace_traceql::ast::{Attribute, Target};
-use vivace_traceql::rollup::{RollupBuilder, with_split_keys};
-use vivace_traceql::{EvalError, RollupNeeds, Spans, role_columns, with_roles};
+use vivace_traceql_evaluation::{EvalError, RollupNeeds, Spans, role_columns, with_roles};
+use vivace_traceql_results::rollup::{RollupBuilder, with_split_keys};
+use vivace_traceql_syntax::ast::{Attribute, Target};
 
 use crate::errors::Errors;
 use crate::file::page::EncodedPage;
@@ -66,7 +66,7 @@ impl RollupCounter {
         projection.fixed.extend(ASSEMBLE_COLUMNS);
         projection.fixed.insert(TRACE_STATE);
         for attribute in Self::attributes(attributes) {
-            attribute.add_columns(&mut projection);
+            vivace_traceql_evaluation::add_columns(&attribute, &mut projection);
         }
 
         Self {

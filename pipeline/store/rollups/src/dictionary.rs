@@ -8,7 +8,7 @@ use indexmap::IndexSet;
 use prost::Message;
 use vivace_model::schema::LARGE_VALUE_BYTES;
 use vivace_proto::internal::LabelValue;
-use vivace_traceql::{LabelKey, Value, Values};
+use vivace_traceql_evaluation::{LabelKey, Value, Values};
 
 /// The number of the entry without values, in which every dimension is unknown.
 pub(crate) const UNKNOWN: u32 = 0;

@@ -1,12 +1,13 @@
 //! Answers a metrics query, or a lookup of an attribute's values, from the tables of rollups.
-//! Owns: which pipelines get a page. Does not own: filtering and adding its cells (`vivace_traceql::rollup`).
+//! Owns: which pipelines get a page. Does not own: filtering and adding its cells (`vivace_traceql_results::rollup`).
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::rollup::{Detail, RollupCollector};
-use vivace_traceql::{GroupLimit, ScanPlan};
+use vivace_traceql_evaluation::ScanPlan;
+use vivace_traceql_results::GroupLimit;
+use vivace_traceql_results::rollup::{Detail, RollupCollector};
 
 use crate::file::shards::Shards;
 use crate::reading::{Need, Page, PageCollector, ReadError};

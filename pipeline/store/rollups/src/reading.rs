@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use vivace_block::ReadStats;
 use vivace_digest::DigestError;
-use vivace_traceql::rollup::Detail;
+use vivace_traceql_results::rollup::Detail;
 
 pub use self::page_collector::{Need, Page, PageCollector, ReadError};
 use crate::file::footer::UsedPage;

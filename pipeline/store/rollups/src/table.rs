@@ -7,8 +7,8 @@ use vivace_model::conventions::spellings::{
 };
 use vivace_model::schema::AttributeScope;
 use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
-use vivace_traceql::RollupNeeds;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
+use vivace_traceql_evaluation::RollupNeeds;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Target};
 
 /// Traces Drilldown divides a range into 64 steps. For 12 hours, a day or a week, these are multiples of this.
 pub(crate) const QUARTER_MINUTE: u64 = 15 * SECOND;

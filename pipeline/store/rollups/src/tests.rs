@@ -25,7 +25,8 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{Search, SeriesKind};
-use vivace_traceql::{Collector, Grid, GroupLimit, ScanPlan, Spans};
+use vivace_traceql_evaluation::{Grid, ScanPlan, Spans};
+use vivace_traceql_results::{Collector, GroupLimit};
 
 use crate::{
     FileMeta, Input, MemoryRollups, Metrics, Reading, RollupCounter, RollupFile, RollupMerge, Times,

@@ -1,6 +1,6 @@
 //! The TraceQL query of a recording rule.
 //! Owns: which queries can be recorded, and what their results are as labels and numbers.
-//! Does not own: the language and its meaning (vivace-traceql).
+//! Does not own: the language and its meaning (vivace-traceql-evaluation).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,11 +12,13 @@ use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::search::Kind as Output;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{Extrapolation, Label, PartialSeries, SeriesKind, label_value};
-use vivace_traceql::ast::{
+use vivace_traceql_evaluation::{CompiledQuery, EvalError, ScanPlan, Spans};
+use vivace_traceql_results::Collector;
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction, Pipeline,
     Query, SpansetExpr, Stage, Status, Target,
 };
-use vivace_traceql::{Collector, CompiledQuery, EvalError, ScanPlan, Spans, parse};
+use vivace_traceql_syntax::parse;
 
 use crate::labels::{Labels, label_name};
 

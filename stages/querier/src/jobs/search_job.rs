@@ -11,7 +11,7 @@ use vivace_job::{
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
 use vivace_proto::internal::{self, ScanBlock};
-use vivace_traceql::ScanPlan;
+use vivace_traceql_evaluation::ScanPlan;
 
 use super::search_answer::SearchAnswer;
 use super::tail_job;

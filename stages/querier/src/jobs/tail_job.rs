@@ -14,7 +14,7 @@ use vivace_proto::internal::{
     TailJob,
 };
 use vivace_rollups::{Held, Part, PartitionSpans, RollupCounter, Rows, Times};
-use vivace_traceql::ast::{Attribute, Intrinsic};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic};
 
 use crate::JobError;
 use crate::recent::RecentSources;
@@ -127,7 +127,7 @@ fn search_for_columns(request: internal::Search, configured: &[String]) -> inter
     let extrapolation = Some(Extrapolation::default());
     let kind = SeriesKind { step: request.end, intervals: 1, extrapolation, ..SeriesKind::default() };
     let mut search = internal::Search { query, kind: Some(Kind::Series(kind)), ..request };
-    vivace_traceql::mark_roles(&mut search);
+    vivace_traceql_evaluation::mark_roles(&mut search);
     search
 }
 
@@ -152,7 +152,7 @@ fn block_parts(tail: &PartitionTail, end: u64) -> Result<Vec<Part>, JobError> {
 #[cfg(test)]
 mod tests {
     use vivace_spans::ASSEMBLE_COLUMNS;
-    use vivace_traceql::ScanPlan;
+    use vivace_traceql_evaluation::ScanPlan;
 
     use super::*;
 
@@ -162,7 +162,7 @@ mod tests {
         let request = internal::Search { end: 1, ..internal::Search::default() };
 
         let mut search = search_for_columns(request, &configured);
-        vivace_traceql::unmark(&mut search);
+        vivace_traceql_evaluation::unmark(&mut search);
         let mut sent = ScanPlan::new(&search).unwrap().columns();
         sent.fixed.extend(ASSEMBLE_COLUMNS);
 

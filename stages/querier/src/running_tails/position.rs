@@ -15,7 +15,7 @@ use vivace_model::{Offset, Partition, UnixNanos};
 use vivace_proto::internal::{RunningBlock, RunningPartition, Stretch, Stretches};
 use vivace_rollups::{Held, Hold, Part, PartitionSpans, Rows, Times};
 use vivace_spans::Footprint;
-use vivace_traceql::joins::CLOSE_SLACK;
+use vivace_traceql_evaluation::joins::CLOSE_SLACK;
 
 use super::counting::{Counting, source_of};
 use crate::JobError;

@@ -1,7 +1,7 @@
-//! Evaluates a search on scan units in the steps that vivace-traceql names: `select` finds the matching spans by the
-//! filter columns, and `collect` reads the output columns of those that the collector needs, and adds them.
+//! Evaluates a search on scan units in the steps that vivace-traceql-results names: `select` finds the matching spans
+//! by the filter columns, and `collect` reads the output columns of those that the collector needs, and adds them.
 //! Owns: the steps of one unit. `schedule` runs those of many at the same time, and `prefetch` saves round trips.
-//! Does not own: which units are searched, and what is collected of them (vivace-traceql).
+//! Does not own: which units are searched, and what is collected of them (vivace-traceql-results).
 //! Guarantee: results are collected in the order of the units, so that the same job always gives the same answer.
 
 mod collect;
@@ -25,7 +25,8 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::SearchJobMetrics;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::{Collector, PlanKind, ScanPlan};
+use vivace_traceql_evaluation::{PlanKind, ScanPlan};
+use vivace_traceql_results::Collector;
 
 pub(crate) use self::concurrency::{at_once, concurrently};
 pub(crate) use self::drawn_traces::{drawn_traces, equal_part};

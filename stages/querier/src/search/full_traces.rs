@@ -34,7 +34,8 @@ use vivace_digest::samples::is_drawn;
 use vivace_model::UnixNanos;
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::SampleRate;
-use vivace_traceql::{Collector, PlanKind, TraceOrder, TraceWeights};
+use vivace_traceql_evaluation::{PlanKind, TraceOrder};
+use vivace_traceql_results::{Collector, TraceWeights};
 
 use self::candidates::{CandidateSources, Candidates};
 pub(crate) use self::named_trace::NamedTrace;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use vivace_model::schema::AttributeScope;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline, Query, Status, Target,
 };
 
@@ -142,7 +142,7 @@ mod tests {
         fn texts_of_users_stay_texts(key in "[a-c.\"\\\\ {}|&)\n\u{0}é`]{1,8}", value in "[a-c\"\\\\ {}|&)\n\u{0}é`]{1,8}") {
             let tags = [(key.clone(), value.clone())].into();
             let filter = Filter { service: value.clone(), operation: value.clone(), tags, ..Filter::default() };
-            let parsed = format!("{:?}", vivace_traceql::parse(&filter.query().unwrap().to_string()).unwrap());
+            let parsed = format!("{:?}", vivace_traceql_syntax::parse(&filter.query().unwrap().to_string()).unwrap());
             prop_assert_eq!(parsed.matches(&format!("{:?}", Literal::Text(value.into()))).count(), 5);
             let target = format!("{:?}", Target::Event(key.into()));
             prop_assert!(parsed.contains(&target));

@@ -9,7 +9,7 @@ use vivace_model::{UnixNanos, go_duration};
 use vivace_query::{QueryError, compute};
 use vivace_summaries::Scope;
 use vivace_summaries::monitor::{Measure, Monitor, Series, WINDOW_MAX};
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use super::context::Context;
 

@@ -8,7 +8,7 @@ use vivace_proto::internal::label_value::Value;
 use vivace_query::{QueryError, Reports, Tags, TagsRequest};
 use vivace_summaries::service_map::{self, Edge};
 use vivace_summaries::services::operation_names;
-use vivace_traceql::ast::{Attribute, Kind, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Kind, Pipeline};
 
 use super::context::Context;
 use super::failure::invalid;

@@ -14,7 +14,7 @@ use vivace_query::{
     Caller, Engine, MemoryPermit, QueryError, QueryResult, Reports, SearchRequest, Trace, TraceRequest,
     compute_over,
 };
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use super::context::Context;
 use super::failure::{Failure, TRACE_NOT_FOUND, invalid};

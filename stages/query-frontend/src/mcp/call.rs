@@ -19,8 +19,9 @@ use vivace_query::{
 use vivace_suggestions::QueryOutcome;
 use vivace_summaries::Scope;
 use vivace_trace::outline::{Outline, WaitRows};
-use vivace_traceql::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
-use vivace_traceql::{TraceOrder, compile_bytes, parse};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
+use vivace_traceql_syntax::{compile_bytes, parse};
 
 use super::answer::ToolOutput;
 use super::arguments::{Arguments, Parameter};

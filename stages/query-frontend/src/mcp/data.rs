@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use vivace_traceql::ast::Literal;
+use vivace_traceql_syntax::ast::Literal;
 
 use super::measure::duration;
 
@@ -90,7 +90,7 @@ pub(super) fn is_unsafe(char: char) -> bool {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use vivace_traceql::ast::{FieldExpr, Query};
+    use vivace_traceql_syntax::ast::{FieldExpr, Query};
 
     use super::*;
 
@@ -113,7 +113,7 @@ mod tests {
             }
             let literal = |query: Query| query.to_string();
             let expected = format!("{{ name = {} }}", FieldExpr::Literal(Literal::Text(text.into())));
-            prop_assert_eq!(vivace_traceql::parse(&format!("{{ name = \"{joined}\" }}")).map(literal), Ok(expected));
+            prop_assert_eq!(vivace_traceql_syntax::parse(&format!("{{ name = \"{joined}\" }}")).map(literal), Ok(expected));
         }
     }
 }

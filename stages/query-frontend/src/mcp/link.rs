@@ -3,7 +3,7 @@
 
 use reqwest::Url;
 use vivace_endpoint::request::lookup::pasted_trace;
-use vivace_traceql::ast::{Attribute, Field, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline};
 
 use super::arguments::Arguments;
 use super::call::{Call, START, TRACE_ID, WINDOW};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use vivace_query::QueryError;
 use vivace_summaries::pattern::containing;
-use vivace_traceql::TEXT_BYTES_MAX;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::TEXT_BYTES_MAX;
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline, SpansetOp, Status, Target,
 };
 
@@ -105,7 +105,7 @@ mod tests {
         ] {
             let query = query(tags, least, most).unwrap();
             assert_eq!(query, expected);
-            vivace_traceql::parse(&query).unwrap();
+            vivace_traceql_syntax::parse(&query).unwrap();
         }
         assert!(query(&[], Some(2), Some(1)).is_err());
     }

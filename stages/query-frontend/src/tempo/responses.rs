@@ -6,7 +6,7 @@ use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::tempopb::{MetadataMetrics, SearchMetrics};
 use vivace_query::{QueryResult, QueryTotals};
-use vivace_traceql::ast::{Kind, Literal, Status};
+use vivace_traceql_syntax::ast::{Kind, Literal, Status};
 
 mod search_responses;
 mod series_responses;

@@ -10,7 +10,7 @@ use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::tempopb::{PartialStatus, SearchTagValuesV2Response, TraceByIdResponse};
 use vivace_summaries::plain::{Attributes, attributes_of, spans_of, status_of};
-use vivace_traceql::ast::{Kind, Status};
+use vivace_traceql_syntax::ast::{Kind, Status};
 
 /// The values of a tag, by their types.
 pub(super) fn tag_values(response: SearchTagValuesV2Response) -> impl Serialize + Send + 'static {

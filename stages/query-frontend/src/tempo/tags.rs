@@ -5,7 +5,7 @@ use std::ops::Range;
 use vivace_model::UnixNanos;
 use vivace_proto::internal::{FoundTags, LabelValue, label_value};
 use vivace_query::{Caller, Engine, QueryError, QueryResult, Reports, Tags, TagsRequest};
-use vivace_traceql::ast::{Attribute, Intrinsic};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic};
 
 /// The names for all scopes together.
 pub(super) const ALL_SCOPES: [&str; 3] = ["", "none", "all"];

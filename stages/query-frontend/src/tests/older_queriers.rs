@@ -37,7 +37,10 @@ impl Querier for WithoutRoles {
 
             let search = job.search.as_mut().unwrap();
             search.kind.take_if(|kind| matches!(kind, Kind::WithRevisedRoles(_)));
-            assert!(search.kind.is_none() || !vivace_traceql::has_roles(&search.query), "{search:?}");
+            assert!(
+                search.kind.is_none() || !vivace_traceql_evaluation::has_roles(&search.query),
+                "{search:?}"
+            );
         }
         self.querier.search(request).await
     }

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use vivace_endpoint::openapi::{Operation, document};
-use vivace_traceql::ast::Kind;
+use vivace_traceql_syntax::ast::Kind;
 
 use super::fixture::{Fixture, Options, TRACE_HEX};
 use crate::operations;

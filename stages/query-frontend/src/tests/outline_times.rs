@@ -3,7 +3,8 @@
 use serde_json::Value;
 use vivace_proto::otlp::trace::Span;
 use vivace_testkit::attribute;
-use vivace_traceql::{LimitError, VisibleSpans, parse};
+use vivace_traceql_evaluation::{LimitError, VisibleSpans};
+use vivace_traceql_syntax::parse;
 
 use super::fixture::{Fixture, Options, TRACE_HEX, home, span, traces};
 use super::long_traces::BEGIN;

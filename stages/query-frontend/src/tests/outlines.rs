@@ -14,7 +14,7 @@ use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_proto::tempopb::TraceByIdResponse;
 use vivace_testkit::{attribute, map_value, numbered_span};
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use super::fixture::{Fixture, HttpResponse, NOW, Options, TRACE, TRACE_HEX, home, names, part, traces};
 use crate::Config;

@@ -16,7 +16,7 @@ use vivace_model::{ByteSize, Offset, Partition, partition_of};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_sample::Shop;
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use super::counting::CountingStore;
 use super::fixture::{Fixture, LEDGER, NOW, Options, PARTITIONS, span, traces};

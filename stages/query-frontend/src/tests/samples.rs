@@ -9,7 +9,8 @@ use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_query::{Caller, Coverage, QueryResult, Sample, SampleRequest};
 use vivace_testkit::attribute;
-use vivace_traceql::{VisibleSpans, parse};
+use vivace_traceql_evaluation::VisibleSpans;
+use vivace_traceql_syntax::parse;
 
 use super::fixture::{Fixture, Options, span, traces};
 use super::long_traces::BEGIN;

@@ -6,7 +6,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue, label_value};
 use vivace_proto::tempopb::SearchTagValuesRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
-use vivace_traceql::ast::Intrinsic;
+use vivace_traceql_syntax::ast::Intrinsic;
 
 use super::scripted::{Scripted, block_at, paths};
 use crate::Config;

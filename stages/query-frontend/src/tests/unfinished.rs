@@ -13,7 +13,7 @@ use vivace_proto::internal::SearchJob;
 use vivace_proto::tempopb::SearchRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 use vivace_query::{Caller, Reports};
-use vivace_traceql::{TraceOrder, VisibleSpans};
+use vivace_traceql_evaluation::{TraceOrder, VisibleSpans};
 
 use super::fixture::Fixture;
 use super::scripted::{Scripted, block_at, found, is_summaries, nothing, partition, paths, traces_of};

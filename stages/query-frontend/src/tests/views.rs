@@ -27,7 +27,7 @@ use vivace_query_fixture::caller::{BEGIN, Caller, S, encoded, list, span, texts,
 use vivace_query_fixture::scripted::with_range_limits;
 use vivace_query_fixture::{Fixture, NOW, Options, expire_catalogs, home};
 use vivace_testkit::{attribute, numbered_span, of_service};
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 const ROUTES: [&str; 5] = [
     "/api/search/facets?",

@@ -4,7 +4,8 @@ import { readFileSync } from "node:fs";
 
 /** The string literals of an item of a Rust file, from its name to the end of its first list. */
 function literals(file: string, item: string): string[] {
-  const source = readFileSync(new URL(`../../../../../pipeline/traceql/src/${file}`, import.meta.url), "utf8");
+  const path = `../../../../../pipeline/traceql/syntax/src/${file}`;
+  const source = readFileSync(new URL(path, import.meta.url), "utf8");
   const list = new RegExp(String.raw`(?:fn|const) ${item}\b[^]*?(?:in|=)\s+\[([^]*?)\](?:;| \{)\n`).exec(source)?.[1];
   if (!list) throw new Error(`${file} has no list in ${item}`);
   return (list.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map((literal) => JSON.parse(literal));

@@ -14,7 +14,7 @@ use vivace_model::TraceId;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::START_TIME;
 use vivace_spans::{ASSEMBLE_COLUMNS, RecordBatch, assemble, trace_runs, with_all_rows};
-use vivace_traceql::{ScanPlan, Spans};
+use vivace_traceql_evaluation::{ScanPlan, Spans};
 
 use super::Redactor;
 use super::locate::open;

@@ -12,7 +12,7 @@ use vivace_spans::{
     ASSEMBLE_COLUMNS, BlockConfig, DuplicateFilter, OpenBlock, TraceCombiner, to_traces_data, trace_runs,
     unfolded,
 };
-use vivace_traceql::ScanPlan;
+use vivace_traceql_evaluation::ScanPlan;
 
 use super::full_traces::selected;
 use super::journal::RedactedTraces;

@@ -12,8 +12,8 @@ use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::to_traces_data;
-use vivace_traceql::ScanPlan;
-use vivace_traceql::ast::{Literal, Target};
+use vivace_traceql_evaluation::ScanPlan;
+use vivace_traceql_syntax::ast::{Literal, Target};
 
 use super::full_traces::selected;
 use super::journal::RedactedTraces;

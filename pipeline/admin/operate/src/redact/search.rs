@@ -1,6 +1,6 @@
 //! Finds all traces that a TraceQL search selects, without a time range or a limit on results.
 //! Owns: which blocks are searched, and queries that judge each span alone.
-//! Does not own: queries that need full traces (`full_traces`), the meaning of a query (`vivace_traceql`).
+//! Does not own: queries that need full traces (`full_traces`), the meaning of a query (`vivace_traceql_evaluation`).
 //! Guarantee: no row group is skipped by its statistics or Bloom filters, which lack checksums in older blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, TenantId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, TracesKind};
-use vivace_traceql::ScanPlan;
+use vivace_traceql_evaluation::ScanPlan;
 
 use super::full_traces::{self, Candidates, selected};
 use super::journal::RedactedTraces;

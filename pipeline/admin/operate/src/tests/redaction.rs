@@ -12,7 +12,7 @@ use vivace_proto::otlp::common::KeyValue;
 use vivace_query_fixture::digest_blocks;
 use vivace_spans::trace_runs;
 use vivace_testkit::{attribute, traces_data};
-use vivace_traceql::{ScanPlan, Spans};
+use vivace_traceql_evaluation::{ScanPlan, Spans};
 
 use super::*;
 use crate::redact::journal::{FOLDER, RedactedTraces};

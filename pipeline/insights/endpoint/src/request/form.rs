@@ -9,7 +9,7 @@ use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use vivace_query::QueryError;
-use vivace_traceql::TEXT_BYTES_MAX;
+use vivace_traceql_syntax::TEXT_BYTES_MAX;
 
 use crate::api::Api;
 use crate::error::ApiError;

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 use vivace_input::{read_duration, read_time};
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 /// Time range of a metrics query without one.
 pub const DEFAULT_LOOKBACK: Duration = Duration::from_hours(1);
@@ -132,7 +132,7 @@ pub fn time(name: &str, text: &str, now: UnixNanos) -> Result<UnixNanos, QueryEr
 }
 
 /// The order of a search that names none.
-pub fn default_order(query: &vivace_traceql::ast::Query) -> TraceOrder {
+pub fn default_order(query: &vivace_traceql_syntax::ast::Query) -> TraceOrder {
     if query.asks_for_slowest() { TraceOrder::Slowest } else { TraceOrder::Newest }
 }
 

@@ -14,7 +14,7 @@ use vivace_summaries::By;
 use vivace_summaries::outcome::has_outcome;
 use vivace_summaries::tables::{BY_MAX, parse_columns};
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Pipeline, SpansetExpr, Stage,
 };
 
@@ -83,7 +83,8 @@ impl Rule {
     }
 
     fn read(written: &AlertRule) -> Result<Self, String> {
-        let query = vivace_traceql::parse(&written.query).map_err(|error| format!("query: {error}"))?;
+        let query =
+            vivace_traceql_syntax::parse(&written.query).map_err(|error| format!("query: {error}"))?;
         let Body::Spans(spans) = query.body else {
             return Err(
                 "query must be a search without a metrics function: measure says what to compute".into()

@@ -10,8 +10,9 @@ use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
 use vivace_summaries::timeline::Axis;
 use vivace_summaries::{By, JOB_GROUPS_MAX, Scope, is_in_environment};
-use vivace_traceql::ast::{Attribute, Field, Pipeline, SpansetOp};
-use vivace_traceql::{LabelKey, quantile};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_results::quantile;
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline, SpansetOp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rule::{Direction, Measure, Rule, Sender};

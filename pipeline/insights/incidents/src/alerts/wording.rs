@@ -1,11 +1,11 @@
 //! Makes the API's changes of the incidents of alerts.
 
 use vivace_api::changes::{Change, ChangeKind, ExplainParameters, IncidentState};
-use vivace_api::explain::{PartKind, Quotation};
+use vivace_api::sentence::{PartKind, Quotation};
 use vivace_detector::{HOUR, Minute};
 use vivace_model::counted;
 use vivace_summaries::timeline::millis;
-use vivace_traceql::ast::{Body, Pipeline};
+use vivace_traceql_syntax::ast::{Body, Pipeline};
 
 use super::rule::{Direction, Measure, Rule};
 use super::state::{
@@ -142,7 +142,7 @@ fn detail(incident: &AlertIncident) -> String {
 }
 
 fn spans_of(group: &GroupDetail) -> Option<Pipeline> {
-    match vivace_traceql::parse(group.query.as_ref()?).ok()?.body {
+    match vivace_traceql_syntax::parse(group.query.as_ref()?).ok()?.body {
         Body::Spans(spans) => Some(spans),
         Body::Metrics(_) => None,
     }

@@ -12,7 +12,7 @@ use vivace_summaries::Scope;
 use vivace_summaries::environments::environment_of;
 use vivace_summaries::namesakes::ServiceKey;
 use vivace_summaries::service_map::{Node, Unjoined, service_map};
-use vivace_traceql::ast::{Attribute, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
 use super::matches;
 use super::party::Party;

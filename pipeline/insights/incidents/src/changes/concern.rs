@@ -7,7 +7,7 @@ use vivace_detector::{Incident, Minute};
 use vivace_model::UnixNanos;
 use vivace_query::{Groups, QueryError};
 use vivace_summaries::Scope;
-use vivace_traceql::ast::{FieldExpr, Pipeline};
+use vivace_traceql_syntax::ast::{FieldExpr, Pipeline};
 
 use super::counting::{Sender, nanos_of};
 

@@ -13,8 +13,8 @@ use vivace_summaries::name::Name;
 use vivace_summaries::namesakes::Of;
 use vivace_summaries::timeline::Axis;
 use vivace_summaries::{JOB_GROUPS_MAX, Scope, is_in_environment};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr};
 
 use super::series::EXPORT_DELAY;
 

@@ -8,7 +8,7 @@ use vivace_summaries::dependencies::text_of;
 use vivace_summaries::roles::latency_flags;
 use vivace_summaries::timeline::Axis;
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 
 use super::series::{Frame, Series, rounded};
 use super::steps::Steps;

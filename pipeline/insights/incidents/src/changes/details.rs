@@ -14,7 +14,7 @@ use vivace_summaries::Scope;
 use vivace_summaries::outcome::{code_attributes, code_of, has_outcome};
 use vivace_summaries::roles::{POD_KEYS, is_request};
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Intrinsic, Pipeline};
 
 use super::counting::{Sender, aggregate, exact_groups, label};
 use super::points::{Traits, durations, outcome_attributes_and};

@@ -9,7 +9,7 @@ use vivace_query::QueryError;
 use vivace_summaries::Scope;
 use vivace_summaries::errors::{Collector, TableQuery};
 use vivace_summaries::timeline::Axis;
-use vivace_traceql::ast::FieldExpr;
+use vivace_traceql_syntax::ast::FieldExpr;
 
 use super::counting::minute_of;
 use super::survey::may_scan;

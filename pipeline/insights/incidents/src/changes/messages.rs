@@ -8,8 +8,8 @@ use vivace_query::Group;
 use vivace_summaries::dependencies::text_of;
 use vivace_summaries::roles::is_request;
 use vivace_trace::roles::{Call, OVERDUE_SECONDS};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
 
 use super::counting::label;
 

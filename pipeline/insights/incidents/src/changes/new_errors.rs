@@ -27,7 +27,7 @@ use vivace_summaries::Scope;
 use vivace_summaries::environments::environment_of;
 use vivace_summaries::errors::of_service;
 use vivace_summaries::timeline::{Axis, millis};
-use vivace_traceql::ast::Attribute;
+use vivace_traceql_syntax::ast::Attribute;
 
 use self::kind::{ErrorKind, identity_of};
 use super::counting::{label, nanos_of};

@@ -16,7 +16,7 @@ use vivace_summaries::name::{Name, UniqueNames};
 use vivace_summaries::roles::{is_request, latency_flags};
 use vivace_summaries::services::service_of;
 use vivace_summaries::timeline::{Axis, millis};
-use vivace_traceql::ast::{Attribute, Field, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline};
 
 use super::counting::nanos_of;
 use super::findings::{Findings, Replaying, findings_in};

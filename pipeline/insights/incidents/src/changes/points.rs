@@ -11,8 +11,8 @@ use vivace_summaries::dependencies::{call_attributes, call_of, text_of};
 use vivace_summaries::namesakes::Of;
 use vivace_summaries::roles::{is_request, is_timed, latency_flags};
 use vivace_trace::roles::{Call, Outcome};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline, Status};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline, Status};
 
 use super::counting::{Environment, Sender, label, service_of};
 use super::messages;
@@ -165,7 +165,7 @@ pub(super) struct Traits {
 impl Traits {
     pub(super) fn of(group: Group<'_>) -> Self {
         let outcome = text_of(group, &OUTCOME);
-        // Tempo and older queriers answer with the status.
+        // Tempo answers with the status.
         let has_error_status = *group.label(&OUTCOME) == LabelKey::Status(Status::Error);
         Self {
             is_timed: is_timed(group),

@@ -7,7 +7,7 @@ use vivace_detector::{Evidence, HOUR, Incident, Minute, Part, SeriesKey, Service
 use vivace_model::time_units::SECOND;
 use vivace_summaries::is_in_environment;
 use vivace_summaries::roles::is_request;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
 
 use super::counting::nanos_of;
 use super::messages::is_delivery;

@@ -11,7 +11,7 @@ use vivace_summaries::Scope;
 use vivace_summaries::namesakes::ServiceKey;
 use vivace_summaries::roles::is_request;
 use vivace_summaries::timeline::{Axis, millis};
-use vivace_traceql::ast::{FieldExpr, Pipeline};
+use vivace_traceql_syntax::ast::{FieldExpr, Pipeline};
 
 use super::counting::nanos_of;
 use super::curves::curves;

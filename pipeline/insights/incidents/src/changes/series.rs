@@ -13,7 +13,7 @@ use vivace_query::{Group, Measures, Stats};
 use vivace_summaries::roles::is_timed;
 use vivace_summaries::timeline::Axis;
 use vivace_summaries::{Latency, Scope};
-use vivace_traceql::ast::{Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Intrinsic, Pipeline};
 
 use super::steps::Steps;
 

@@ -10,7 +10,7 @@ use vivace_model::IndirectSort;
 use vivace_query::{Aggregate, QueryError, compute};
 use vivace_summaries::Scope;
 use vivace_summaries::roles::is_request;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
 
 use super::counting::{
     Environment, Sender, aggregate, complete_minutes, exact_groups, hour_of, is_too_large, nanos_of,

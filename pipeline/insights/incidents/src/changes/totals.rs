@@ -7,7 +7,7 @@ use std::ops::Range;
 use vivace_detector::{HOUR, Minute};
 use vivace_query::{Aggregate, QueryError, compute};
 use vivace_summaries::Scope;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::counting::{Sender, exact_groups, hour_of, minute_of};

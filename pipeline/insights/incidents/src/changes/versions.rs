@@ -9,7 +9,7 @@ use vivace_query::{Groups, QueryError, compute};
 use vivace_summaries::Scope;
 use vivace_summaries::namesakes::{Namesakes, ServiceKey};
 use vivace_summaries::timeline::Axis;
-use vivace_traceql::ast::{Attribute, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
 use super::counting::{label, minute_of};
 use super::presence::arrival;

@@ -14,7 +14,7 @@ use vivace_memory::Part;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_query::{Caller, Engine, Omission, QueryError};
 use vivace_summaries::Scope;
-use vivace_traceql::ast::FieldExpr;
+use vivace_traceql_syntax::ast::FieldExpr;
 
 use super::counting::{hour_of, is_too_large, judged_until, minute_of, nanos_of};
 use super::details;
@@ -25,7 +25,7 @@ use super::reader::{Checkpoints, Reader, normals};
 use super::replay::Replay;
 use super::survey::{Depth, SharedNames, Survey};
 use super::totals::Totals;
-use super::upgrade::{EarlierProgress, Upgrade};
+use super::upgrade::Upgrade;
 use crate::records::{Detection, Recorded, StallCause, Watched, WithDetection, time_of};
 
 /// The last minutes that each round judges again, because their long and late spans still arrive.
@@ -62,29 +62,44 @@ pub struct Watch {
 pub struct Progress {
     #[serde(default, rename = "detector")]
     checkpoints: Checkpoints,
-    #[serde(flatten)]
-    earlier: EarlierProgress,
+    #[serde(default, rename = "checkpoints", skip_serializing)]
+    old_checkpoints: OldCheckpoints,
     #[serde(default)]
     lateness: Lateness,
     /// The filter of the spans that were left out. With another, the open incidents are judged again.
     ignored: Option<String>,
-    /// The format of the counts, which stands for the roles of its series. Release 0.6 has none.
+    /// The format of the counts, which stands for the roles of its series.
     #[serde(default)]
     format: String,
     upgrade: Option<Upgrade>,
 }
 
+/// The checkpoints that release 0.6 has stored. Their roles are outdated, so only their minute is read.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+struct OldCheckpoints {
+    next: Minute,
+}
+
 impl Progress {
+    /// What a process goes on from after it has read this progress and its `records`. It notes an upgrade.
+    pub(crate) fn resumed<'a>(&self, records: impl Iterator<Item = &'a Incident>, now: UnixNanos) -> Self {
+        let mut progress = self.clone();
+        if self.has_other_roles() {
+            let checkpoint = self.checkpoints.next.max(self.old_checkpoints.next);
+            progress.upgrade = Some(Upgrade::new(checkpoint, records, minute_of(now.0)));
+        }
+        progress
+    }
+
+    fn has_other_roles(&self) -> bool {
+        self.format != vivace_rollups::FORMAT
+    }
+
     /// Takes the upgrade that affects a round. Drops the checkpoints if that round has to start afresh.
     fn upgraded(self, depth: Depth, now: Minute) -> (Option<Checkpoints>, Option<Upgrade>) {
-        let has_other_roles = self.format != vivace_rollups::FORMAT;
-        let mut upgrade = if has_other_roles {
-            Some(Upgrade::new(&self.earlier, &self.checkpoints, now))
-        } else {
-            self.upgrade.filter(|upgrade| !upgrade.is_over(now))
-        };
+        let mut starts_afresh = self.has_other_roles();
+        let mut upgrade = self.upgrade.filter(|upgrade| !upgrade.is_over(now));
 
-        let mut starts_afresh = has_other_roles;
         if let Some(upgrade) = upgrade.as_mut().filter(|_| depth == Depth::Days) {
             starts_afresh |= upgrade.awaits_recount(now);
             upgrade.is_recounted = true;
@@ -315,7 +330,7 @@ impl Watch {
         incidents.extend(reader.advance(&mut present, until, &normals).await?);
         incidents.extend(present.open().filter(|incident| reader.is_credible(incident)).cloned());
 
-        Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await;
+        Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await?;
 
         if origin.is_some() {
             let points: u64 = hours.points(1).range(judged.start..).map(|(_, points)| points).sum();
@@ -328,11 +343,10 @@ impl Watch {
         self.unsettled = minutes;
         self.provisional = provisional;
 
-        let earlier = EarlierProgress::default();
         let format = vivace_rollups::FORMAT.to_owned();
         Ok(Round {
             judgeable_since: upgrade.as_ref().map_or(0, |upgrade| upgrade.judgeable_since(until)),
-            progress: Progress { checkpoints, earlier, lateness, ignored: self.ignored(), format, upgrade },
+            progress: Progress { checkpoints, lateness, ignored: self.ignored(), format, upgrade, ..Progress::default() },
             judged: time_of(&judged),
             incidents,
             watched: hours.watched(&judged),
@@ -349,9 +363,13 @@ impl Watch {
         answers: &[IncidentAnswer],
         upgrade: Option<&Upgrade>,
         now: Minute,
-    ) {
+    ) -> Result<(), QueryError> {
         details::add(scope, incidents).await;
-        Box::pin(ignores::mark(scope, incidents, answers)).await;
+
+        // An ignored error would be sent only because the queriers are being replaced.
+        if let Some(outage) = Box::pin(ignores::mark(scope, incidents, answers)).await {
+            return Err(QueryError::Job(outage));
+        }
         for Omission { loss, cause, .. } in scope.warnings().omitted {
             warn!(tenant = %self.caller.tenants()[0], loss, cause, "a look for incidents is incomplete");
         }
@@ -359,6 +377,7 @@ impl Watch {
         for incident in incidents {
             incident.is_withheld = upgrade.is_some_and(|upgrade| upgrade.withholds(incident, now));
         }
+        Ok(())
     }
 
     /// Where a round begins without a checkpoint; none if it goes on from the stored one.
@@ -432,10 +451,10 @@ impl Watch {
     }
 }
 
-/// Spans that cannot be read for now would look like silent services. Older queriers name some operations otherwise.
+/// Spans that cannot be read for now would look like silent services.
 fn require_complete(scope: &Scope) -> Result<(), QueryError> {
     let warnings = scope.warnings();
-    if warnings.without_log || warnings.other_topic || warnings.plain_roles {
+    if warnings.without_log || warnings.other_topic {
         return warnings.require_complete();
     }
     Ok(())

@@ -14,7 +14,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_query_fixture::digest_blocks;
 use vivace_query_fixture::scripted::Scripted;
 use vivace_testkit::{attribute, of_resource, of_service};
-use vivace_traceql::LabelKey;
+use vivace_traceql_evaluation::LabelKey;
 
 use super::*;
 

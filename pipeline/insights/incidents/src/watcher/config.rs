@@ -6,8 +6,8 @@ use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use vivace_model::{Secret, SettingError, TenantId, settings};
 use vivace_runtime::configured_header;
-use vivace_traceql::VisibleSpans;
-use vivace_traceql::ast::FieldExpr;
+use vivace_traceql_evaluation::VisibleSpans;
+use vivace_traceql_syntax::ast::FieldExpr;
 
 const ALERTS_PATH: &str = "/api/v2/alerts";
 /// The labels that identify an incident. Settings cannot replace them.
@@ -111,7 +111,8 @@ impl IncidentsConfig {
         }
 
         // Like a mask, it must be decided by each span alone.
-        vivace_traceql::parse(&self.ignored_spans).map_err(|error| format!("IGNORED_SPANS: {error}"))?;
+        vivace_traceql_syntax::parse(&self.ignored_spans)
+            .map_err(|error| format!("IGNORED_SPANS: {error}"))?;
         let filter =
             VisibleSpans::parse(&self.ignored_spans).ok().and_then(|spans| spans.limit_filter(None).ok());
         filter.map(Some).ok_or_else(|| {

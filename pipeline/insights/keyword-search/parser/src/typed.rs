@@ -82,7 +82,7 @@ fn is_condition(text: &str) -> bool {
 
     (BEYOND_WORDS.is_match(&syntax) || compares_with_id())
         && !ROOT_KEY.is_match(&syntax)
-        && vivace_traceql::parse(&format!("{{ {syntax} }}")).is_ok()
+        && vivace_traceql_syntax::parse(&format!("{{ {syntax} }}")).is_ok()
 }
 
 /// The traces of a list of ids, or the one trace of a longer string.

@@ -37,7 +37,7 @@ use std::fmt;
 
 use vivace_input::TimeError;
 use vivace_model::time_units::{MILLISECOND, MINUTE};
-use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Literal};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, FieldExpr, Literal};
 
 pub use self::conditions::escaped;
 pub use self::grouping::{GroupBy, GroupKey, Measure};
@@ -130,7 +130,7 @@ impl Words {
         if words.range.as_ref().is_some_and(NamedRange::has_times) {
             words.ignore_range();
         }
-        vivace_traceql::parse(&words.to_string()).is_ok().then_some(words)
+        vivace_traceql_syntax::parse(&words.to_string()).is_ok().then_some(words)
     }
 
     /// All notes in one line.

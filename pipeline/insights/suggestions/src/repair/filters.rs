@@ -1,8 +1,8 @@
 //! Takes a filter apart at its brackets, `and`, `or` and `not`. The parser of words reads what is between them.
 
 use vivace_keyword_parser::read_operator;
-use vivace_traceql::ast::BinaryOp::{And, Or};
-use vivace_traceql::ast::{Attribute, FieldExpr};
+use vivace_traceql_syntax::ast::BinaryOp::{And, Or};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr};
 
 use super::tokens::{Token, TokenKind, bracketed, find, source, split, starts_with};
 use super::vocabulary::Vocabulary;

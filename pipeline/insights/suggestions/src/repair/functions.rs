@@ -1,8 +1,8 @@
 //! Reads the stages after a filter, with the names that functions have in other languages.
 
 use vivace_keyword_parser::read_constant;
-use vivace_traceql::ast::{Intrinsic, Literal};
-use vivace_traceql::parse;
+use vivace_traceql_syntax::ast::{Intrinsic, Literal};
+use vivace_traceql_syntax::parse;
 
 use super::tokens::{Token, bracketed, cut, source, split};
 use super::vocabulary::Vocabulary;

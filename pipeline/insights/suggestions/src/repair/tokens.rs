@@ -2,7 +2,7 @@
 //! at the first mistake.
 
 use vivace_keyword_parser::{leading_phrase, unquoted};
-use vivace_traceql::ast::{Intrinsic, Literal};
+use vivace_traceql_syntax::ast::{Intrinsic, Literal};
 
 use crate::conditions::{Condition, parse_filter};
 

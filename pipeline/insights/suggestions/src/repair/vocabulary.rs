@@ -1,7 +1,7 @@
 //! The names and values that the words of a query may stand for.
 
 use vivace_keyword_parser::KnownNames;
-use vivace_traceql::ast::{Attribute, Intrinsic};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic};
 
 use crate::names::known_names;
 use crate::values::Values;

@@ -15,7 +15,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, Span};
 use vivace_query::{Sample, SampledTrace};
 use vivace_trace::roles::{self, Call, Outcome, Role, keys, peer_name};
 use vivace_trace::shared_ids::id_number;
-use vivace_traceql::ast::Kind;
+use vivace_traceql_syntax::ast::Kind;
 
 use super::finding::{AFFECTED_MIN, is_standing, subject};
 use super::sampled::{example, service_of};

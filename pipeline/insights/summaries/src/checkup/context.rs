@@ -7,8 +7,8 @@ use vivace_model::counted;
 use vivace_model::quantity::percent;
 use vivace_query::{Aggregate, GroupingId, Groups, Stats};
 use vivace_trace::roles::{Call, Outcome};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Field, FieldExpr, Intrinsic, Kind, Pipeline};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::finding::{counted_finding, is_standing, subject};
 use crate::Scope;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use vivace_api::checkup::Check;
 use vivace_api::explain::Example;
 use vivace_query::{QueryError, Reports, SearchRequest};
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use crate::Scope;
 

@@ -1,7 +1,7 @@
 //! What all checks share: when a fault is a standing one, and how a finding names its spans.
 
 use vivace_api::checkup::CheckupFinding;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use crate::namesakes::ServiceKey;
 

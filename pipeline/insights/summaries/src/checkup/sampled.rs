@@ -13,7 +13,7 @@ use vivace_query::{Sample, SampledTrace};
 use vivace_trace::outline::Outline;
 use vivace_trace::roles::{self, Call, Outcome, Role, keys, without_ids};
 use vivace_trace::shared_ids::id_number;
-use vivace_traceql::LabelKey;
+use vivace_traceql_evaluation::LabelKey;
 
 use super::finding::{AFFECTED_MIN, subject};
 use crate::linked_statements::{LinkedStatement, linked_statements};

@@ -7,8 +7,8 @@ use vivace_api::checkup::{CheckupFinding, ServiceVolume};
 use vivace_model::IndirectSort;
 use vivace_model::quantity::percent;
 use vivace_query::{Aggregate, GroupingId, Groups, Stats};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Field, Intrinsic, Pipeline};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Field, Intrinsic, Pipeline};
 
 use super::finding::counted_finding;
 use super::sampled::{Sampled, Sizes};

@@ -17,8 +17,9 @@ use vivace_model::IndirectSort;
 use vivace_model::conventions::{CLIENT, SpanDescription, SpanFields, path_of};
 use vivace_query::{Group, Groups, Measures, QueryError, Sample, Stats, compute};
 use vivace_trace::roles::{keys, without_ids};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline};
-use vivace_traceql::{Accuracy, LabelKey};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_results::Accuracy;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use crate::Scope;
 

@@ -10,7 +10,7 @@ use serde::{Serialize, Serializer};
 use vivace_model::time_units::MILLISECOND;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::Span;
-use vivace_traceql::ast::Kind;
+use vivace_traceql_syntax::ast::Kind;
 
 use super::pairs::Node;
 use crate::plain::{Plain, status_of};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
-use vivace_traceql::ast::Status;
+use vivace_traceql_syntax::ast::Status;
 
 use super::pairs::Tree;
 use super::patch::{Milliseconds, Patch};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use vivace_model::IndirectSort;
 use vivace_query::{Group, GroupingId, Groups, QueryError, Stats};
-use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 
 use crate::Scope;
 use crate::name::Name;

@@ -7,7 +7,7 @@ use vivace_api::differences::{Difference, Sides, ValueCount};
 use vivace_model::IndirectSort;
 use vivace_suggestions::conditions::attributes_of;
 use vivace_suggestions::names::key;
-use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Target};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Target};
 
 /// A difference lists at most so many values.
 const VALUES_MAX: usize = 4;

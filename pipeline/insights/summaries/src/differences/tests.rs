@@ -15,7 +15,7 @@ fn attribute(name: &str, selected: u64, others: u64, unlisted: u64) -> Counted {
 
 /// Compares `selected` spans with 1,000 others.
 fn ranked(selected: u64, selection: &str, attributes: impl IntoIterator<Item = Counted>) -> Vec<Difference> {
-    let selection = vivace_traceql::parse_lenient_filter(selection).unwrap();
+    let selection = vivace_traceql_syntax::parse_lenient_filter(selection).unwrap();
     rank(attributes.into_iter().collect(), Sides { selected, others: 1000 }, SpanWeights::EXACT, selection)
 }
 
@@ -126,7 +126,7 @@ fn failures_are_not_explained_by_their_error_type_and_a_rarer_value_is_called_so
 fn weights_lessen_the_evidence_and_leave_the_counts() {
     let all = Sides { selected: 100, others: 1000 };
     let weighted = |selected: f64| {
-        let selection = vivace_traceql::parse_lenient_filter(SLOW).unwrap();
+        let selection = vivace_traceql_syntax::parse_lenient_filter(SLOW).unwrap();
         let attributes = BTreeMap::from([attribute("span.build", 74, 100, 0)]);
         rank(attributes, all, SpanWeights { selected, others: 8.0 }, selection)
     };

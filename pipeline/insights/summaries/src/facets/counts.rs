@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use vivace_model::IndirectSort;
-use vivace_traceql::ast::{Attribute, Literal, Target};
+use vivace_traceql_syntax::ast::{Attribute, Literal, Target};
 
 /// Floats up to this are exact as integers.
 const WHOLE_MAX: f64 = (1_u64 << 53) as f64;

@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 
 use vivace_model::IndirectSort;
-use vivace_traceql::FACET_VALUES_MAX;
-use vivace_traceql::ast::Literal;
+use vivace_traceql_results::FACET_VALUES_MAX;
+use vivace_traceql_syntax::ast::Literal;
 
 use super::counts::Counts;
 

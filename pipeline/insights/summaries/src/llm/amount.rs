@@ -1,7 +1,7 @@
 //! Reads tokens or a cost from the value of an attribute: a number, a number as text, or a JSON object.
 
 use serde_json::{Map, Value};
-use vivace_traceql::ast::Literal;
+use vivace_traceql_syntax::ast::Literal;
 
 use super::mapping::Meaning;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use vivace_memory::{Part, Permit};
 use vivace_query::{Groups, Measures, QueryError, compute};
-use vivace_traceql::ast::Relation::{Ancestor, Descendant};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, SpansetOp};
+use vivace_traceql_syntax::ast::Relation::{Ancestor, Descendant};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, SpansetOp};
 
 use super::dialect::{AMOUNTS, CALL_MARKERS, Dialect, has_none};
 use super::groups::{CallGroups, Matches};

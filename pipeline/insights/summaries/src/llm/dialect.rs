@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use vivace_query::{Group, QueryError};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Literal, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Literal, Pipeline};
 
 use super::amount::amount_of;
 use super::mapping::{LlmMapping, Meaning};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use vivace_model::{TraceId, UnixNanos};
-use vivace_traceql::LabelKey;
+use vivace_traceql_evaluation::LabelKey;
 
 use super::totals::Totals;
 use crate::name::Name;

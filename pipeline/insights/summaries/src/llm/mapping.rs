@@ -9,7 +9,7 @@ use serde::Deserialize;
 use vivace_endpoint::api::Api;
 use vivace_model::causes;
 use vivace_runtime::{from_yaml, read_file};
-use vivace_traceql::ast::{Attribute, Relative, Target};
+use vivace_traceql_syntax::ast::{Attribute, Relative, Target};
 
 /// A file may add so many names to one list. Each becomes a part of queries, which have limits.
 const ADDED_MAX: usize = 16;

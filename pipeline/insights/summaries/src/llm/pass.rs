@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_model::TraceId;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, Stats};
-use vivace_traceql::ast::{Attribute, Intrinsic, Literal, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Literal, Pipeline};
 
 use super::amount::amount_of;
 use super::dialect::Dialect;

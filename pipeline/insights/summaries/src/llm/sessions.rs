@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{FieldExpr, Pipeline};
+use vivace_traceql_syntax::ast::{FieldExpr, Pipeline};
 
 use super::calls::{By, Counting, count};
 use super::dialect::Dialect;

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Pipeline};
 
 /// The pattern is in the query once for each attribute.
 const CHARS_MAX: usize = 100;

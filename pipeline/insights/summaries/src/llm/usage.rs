@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_model::IndirectSort;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
 use super::calls::{By, Counting, count};
 use super::dialect::Dialect;

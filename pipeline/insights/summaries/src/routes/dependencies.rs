@@ -5,7 +5,7 @@ use vivace_endpoint::parameters;
 use vivace_endpoint::request::ApiRequest;
 use vivace_endpoint::request::params::Parsed;
 use vivace_endpoint::request::sample::SAMPLE;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use super::window::{RollupWindow, Window};
 use super::{EXTRAPOLATE, ROWS_DEFAULT, SPANS, Summary, invalid, respond, search};

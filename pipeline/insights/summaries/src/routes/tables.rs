@@ -19,7 +19,7 @@ use vivace_endpoint::response::headers::describe;
 use vivace_model::UnixNanos;
 use vivace_query::{ESTIMATED, QueryError, compute};
 use vivace_suggestions::QueryOutcome;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use super::window::{RollupWindow, Window};
 use super::{EXTRAPOLATE, Envelope, ROWS_DEFAULT, ROWS_MAX, invalid, search};

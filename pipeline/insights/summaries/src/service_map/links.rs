@@ -2,7 +2,7 @@
 //!
 //! An answered call counts as the span that answers it. An unanswered one counts as the span of its caller, and so does
 //! one whose answer is not its child, because a platform has withheld the span between them.
-//! Does not own: which spans are joined ([`vivace_traceql::joins`]), whose an address is (`addresses`), and which
+//! Does not own: which spans are joined ([`vivace_traceql_evaluation::joins`]), whose an address is (`addresses`), and which
 //! messages go through a queue instead (`queues`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,9 +11,9 @@ use vivace_model::counted;
 use vivace_model::time_units::{HOUR, SECOND};
 use vivace_query::{Aggregate, Group, GroupingId, Groups};
 use vivace_trace::roles::Call;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
-use vivace_traceql::joins::PARENT_REACH;
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_evaluation::joins::PARENT_REACH;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::queues::{QueueBuilder, Queues, destination_attributes, is_consumer, is_no_consumer};
 use crate::addresses::{Address, Addresses, Target};

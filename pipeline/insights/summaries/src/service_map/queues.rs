@@ -11,8 +11,8 @@ use std::sync::LazyLock;
 use vivace_model::IndirectSort;
 use vivace_query::Group;
 use vivace_trace::roles::Call;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind};
 
 use crate::addresses::Addresses;
 use crate::dependencies::{call_of, has_value, text_of};

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use vivace_proto::internal::FoundTrace;
 use vivace_query::{QueryError, Reports, SearchRequest};
 use vivace_trace::roles::Outcome;
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::{Aggregate, BinaryOp, Literal, Pipeline, Query, ScalarExpr, Stage};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Aggregate, BinaryOp, Literal, Pipeline, Query, ScalarExpr, Stage};
 
 use super::request::TableRequest;
 use crate::Scope;

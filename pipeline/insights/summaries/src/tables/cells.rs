@@ -4,8 +4,8 @@ use vivace_api::table::{Cell, Column, ColumnKind};
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{duration, significant};
 use vivace_query::rfc_3339;
-use vivace_traceql::RETURNED_BYTES_MAX;
-use vivace_traceql::ast::{Intrinsic, Literal, Target};
+use vivace_traceql_evaluation::RETURNED_BYTES_MAX;
+use vivace_traceql_syntax::ast::{Intrinsic, Literal, Target};
 
 use crate::by::{By, ColumnValue};
 

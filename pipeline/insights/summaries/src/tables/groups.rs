@@ -7,8 +7,9 @@ use vivace_memory::Part;
 use vivace_model::counted;
 use vivace_query::{Aggregate, GroupingId, Groups, Measures, QueryError, Stats};
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{Attribute, Body, FieldExpr, Intrinsic, Pipeline, Query, SpansetOp};
-use vivace_traceql::{Accuracy, SortKey, Value};
+use vivace_traceql_evaluation::Value;
+use vivace_traceql_results::{Accuracy, SortKey};
+use vivace_traceql_syntax::ast::{Attribute, Body, FieldExpr, Intrinsic, Pipeline, Query, SpansetOp};
 
 use super::cells::{number_cell, value_cell, value_column};
 use super::measure::{Measure, Totals, misses_target};

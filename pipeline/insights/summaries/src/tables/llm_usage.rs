@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use vivace_api::table::{Cell, ColumnKind, Row, Table};
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, FieldExpr, Pipeline};
-use vivace_traceql::{SortKey, Value};
+use vivace_traceql_evaluation::Value;
+use vivace_traceql_results::SortKey;
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Pipeline};
 
 use super::cells::{column, number_cell};
 use super::request::TableRequest;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use vivace_api::table::{Column, ColumnKind};
 use vivace_query::Stats;
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{
+use vivace_traceql_results::quantile;
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline,
 };
-use vivace_traceql::quantile;
 
 use super::cells::column;
 use super::request::TableRequest;

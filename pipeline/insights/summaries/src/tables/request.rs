@@ -7,7 +7,7 @@ use vivace_api::table::Column;
 use vivace_input::{ENVIRONMENT_KEYS, NAMESPACE_KEYS};
 use vivace_model::conventions::spellings::STATEMENTS;
 use vivace_query::QueryError;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Relative, Stage, Target};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Pipeline, Relative, Stage, Target};
 
 use crate::by::By;
 use crate::llm::{LlmMapping, Meaning};

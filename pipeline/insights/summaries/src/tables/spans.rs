@@ -3,8 +3,8 @@
 use vivace_api::table::{Row, Table};
 use vivace_proto::internal::RowsKind;
 use vivace_query::{QueryError, RowsRequest, compute};
-use vivace_traceql::SpanRow;
-use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline, Stage};
+use vivace_traceql_results::SpanRow;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Pipeline, Stage};
 
 use super::cells::{list_column, value_cell};
 use super::request::{TableRequest, View};

@@ -4,9 +4,9 @@
 use vivace_api::table::{Cell, Column, ColumnKind, Row, Table};
 use vivace_proto::internal::{FoundSpan, FoundTrace};
 use vivace_query::{QueryError, Reports, SearchRequest, compute};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query, Target};
-use vivace_traceql::stand_in_for_root;
-use vivace_traceql::{COLUMNS_HINT, LabelKey, TraceOrder};
+use vivace_traceql_evaluation::{COLUMNS_HINT, LabelKey, TraceOrder};
+use vivace_traceql_results::stand_in_for_root;
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Literal, Pipeline, Query, Target};
 
 use super::by_count::{Counted, first_traces};
 use super::cells::{column, list_column, number_cell, value_cell};

@@ -8,8 +8,9 @@ use indexmap::IndexMap;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::TraceId;
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status, Target};
-use vivace_traceql::{LabelKey, PackedSketch, RawSeries, Sampling, SeriesMerger, merge_equal};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_results::{PackedSketch, RawSeries, Sampling, SeriesMerger, merge_equal};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status, Target};
 
 use super::passes::Column;
 use super::request::{Aggregate, Grouping, GroupingId};

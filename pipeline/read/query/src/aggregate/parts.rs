@@ -4,8 +4,8 @@
 
 use std::ops::Range;
 
-use vivace_traceql::Grid;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use super::groups::Groups;
 use super::request::Aggregate;

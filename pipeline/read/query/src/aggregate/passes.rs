@@ -6,11 +6,12 @@
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Extrapolation, SeriesKind};
-use vivace_traceql::ast::{
+use vivace_traceql_evaluation::{EXEMPLAR_PER_SERIES, Grid};
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
     Relation, Relative,
 };
-use vivace_traceql::{EXEMPLAR_PER_SERIES, Grid, parse};
+use vivace_traceql_syntax::parse;
 
 use super::request::{Aggregate, Grouping, Measures};
 use crate::caller::Restricted;

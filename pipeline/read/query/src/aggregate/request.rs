@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_model::UnixNanos;
-use vivace_traceql::Grid;
-use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 
 /// Groupings of the spans that started in one time range. They share their passes over the data.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub struct Aggregate {
     /// results of the row groups that they cut are never used again.
     pub expects_few_groups: bool,
     /// Whether it counts calls between services, as the service map does. Then a caller with a mask may group by
-    /// visible parents. With this or [`Self::origins`], spans are joined by the rule of [`vivace_traceql::joins`].
+    /// visible parents. With this or [`Self::origins`], spans are joined by the rule of [`vivace_traceql_evaluation::joins`].
     pub accepts_calls: bool,
     /// Whether the groupings are those of error groups, so that counted errors may answer.
     pub origins: bool,

@@ -4,7 +4,7 @@ use std::iter::Sum;
 
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_proto::internal::Exemplar;
-use vivace_traceql::PackedSketch;
+use vivace_traceql_results::PackedSketch;
 
 /// Jobs return times as floats, which are exact only to this many nanoseconds.
 const TIME_STEP: u64 = 1000;

@@ -13,7 +13,7 @@ use vivace_model::{Sharding, TraceId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{CountsJob, FoundSeries, FoundTrace, ScanBlock, Search, SeriesKind};
-use vivace_traceql::EXEMPLAR_PER_SERIES;
+use vivace_traceql_evaluation::EXEMPLAR_PER_SERIES;
 
 use super::{CacheKey, CachedAnswer};
 use crate::queriers::SearchJobAnswer;

@@ -7,7 +7,7 @@ use futures::future::{join, join_all};
 use vivace_api::Freshness;
 use vivace_ledger::View;
 use vivace_model::{TenantId, UnixNanos};
-use vivace_traceql::ast::Reach;
+use vivace_traceql_syntax::ast::Reach;
 
 use crate::plan::scope::Portion;
 use crate::plan::{Estimator, Plan, Reason, Remainder, RollupPlanner, RunQuery, SearchQuery};

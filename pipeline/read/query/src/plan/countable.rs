@@ -10,8 +10,10 @@ use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, SeriesKind};
 use vivace_rollups::Table;
-use vivace_traceql::ast::{Attribute, Body, Intrinsic, MetricsExpr, MetricsFunction, Query, Reach, Target};
-use vivace_traceql::{CompiledQuery, EXEMPLAR_PER_SERIES, RollupNeeds};
+use vivace_traceql_evaluation::{CompiledQuery, EXEMPLAR_PER_SERIES, RollupNeeds};
+use vivace_traceql_syntax::ast::{
+    Attribute, Body, Intrinsic, MetricsExpr, MetricsFunction, Query, Reach, Target,
+};
 
 use super::planner::{Counted, SearchQuery};
 use super::reason::Reason;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use vivace_model::UnixNanos;
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use super::reason::Rejection;
 use super::usage::Usage;

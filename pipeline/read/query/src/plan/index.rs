@@ -17,7 +17,7 @@ use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{DigestLookup, RemainingRowGroups, Search};
-use vivace_traceql::CompiledQuery;
+use vivace_traceql_evaluation::CompiledQuery;
 
 use super::planner::Planner;
 use super::reason::Reason;

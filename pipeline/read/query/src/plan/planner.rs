@@ -13,7 +13,8 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{DurationBounds, Search, SeriesKind};
 use vivace_rollups::Times;
-use vivace_traceql::{LocalDays, RollupNeeds, TraceOrder};
+use vivace_traceql_evaluation::{RollupNeeds, TraceOrder};
+use vivace_traceql_results::LocalDays;
 
 use super::reason::{Reason, Rejection};
 use super::scope::{Portion, Window, ranges_of};

@@ -17,8 +17,8 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::{TimeRange, widened};
 use vivace_proto::internal::search::Kind;
 use vivace_rollups::{Tail, Times};
-use vivace_traceql::ast::Reach;
-use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
+use vivace_traceql_evaluation::joins::{CLOSE_SLACK, PARENT_REACH};
+use vivace_traceql_syntax::ast::Reach;
 
 use super::planner::{Planner, Remainder};
 use super::reason::Reason;

@@ -12,7 +12,7 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{CountFile, CountsJob, Gap};
 use vivace_rollups::{Coverage, Times, UsableFile};
-use vivace_traceql::joins::PARENT_REACH;
+use vivace_traceql_evaluation::joins::PARENT_REACH;
 
 use super::estimate::Estimator;
 use super::planner::{Counted, Remainder, SearchQuery};

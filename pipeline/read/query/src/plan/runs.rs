@@ -4,7 +4,7 @@
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::Run;
+use vivace_traceql_results::Run;
 
 use super::planner::SearchQuery;
 use super::scope::Window;

@@ -9,7 +9,7 @@ use vivace_model::UnixNanos;
 use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::OutOfRangeBlocks;
-use vivace_traceql::joins::{CLOSE_SLACK, PARENT_REACH};
+use vivace_traceql_evaluation::joins::{CLOSE_SLACK, PARENT_REACH};
 
 use super::planner::Planner;
 use super::references::out_of_range_blocks;

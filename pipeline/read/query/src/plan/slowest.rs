@@ -17,8 +17,8 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{BoundedTime, BoundedTrace, DurationBounds, OutOfRangeBlocks};
 use vivace_rollups::slowest::{keep_greatest, knows_filter};
 use vivace_rollups::{Times, WINDOW};
-use vivace_traceql::CompiledQuery;
-use vivace_traceql::joins::PARENT_REACH;
+use vivace_traceql_evaluation::CompiledQuery;
+use vivace_traceql_evaluation::joins::PARENT_REACH;
 
 use super::planner::{Counted, Planner, Remainder, SearchQuery};
 use super::reason::Reason;

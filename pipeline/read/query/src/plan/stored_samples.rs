@@ -7,7 +7,7 @@ use vivace_digest::samples::{Header, TIERS};
 use vivace_digest::{Cover, Covered, SectionKind};
 use vivace_model::UnixNanos;
 use vivace_proto::internal::{DigestSection, StoredSamples};
-use vivace_traceql::Omissions;
+use vivace_traceql_results::Omissions;
 
 use super::estimate::Estimator;
 use super::planner::{Planner, SearchQuery};

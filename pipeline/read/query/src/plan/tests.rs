@@ -13,8 +13,9 @@ use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::{
     BoundedTime, BoundedTrace, DurationBounds, RemainingRowGroups, SampleRate, ScanBlock, Subjob,
 };
-use vivace_traceql::ast::Attribute;
-use vivace_traceql::{TraceOrder, parse_lenient_filter};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::Attribute;
+use vivace_traceql_syntax::parse_lenient_filter;
 
 use self::month::{AfterCounts, DAY, Month, NOW, caller};
 use super::references::block_ref;

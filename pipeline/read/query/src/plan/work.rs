@@ -11,7 +11,7 @@ use vivace_model::scan::TimeRange;
 use vivace_model::time_units::MINUTE;
 use vivace_model::{UnixNanos, nanos};
 use vivace_proto::internal::{CountsJob, DigestLookup, RowGroupPicks, StoredSamples, Subjob};
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use super::reason::{Reason, Rejection};
 use super::row_groups::RowGroups;

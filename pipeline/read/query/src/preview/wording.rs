@@ -3,7 +3,7 @@
 use vivace_api::plan::AccessPath;
 use vivace_model::counted;
 use vivace_model::quantity::estimated_count;
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use crate::plan::{Findings, Reason, Rejection};
 

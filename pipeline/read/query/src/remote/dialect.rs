@@ -3,7 +3,7 @@
 //! partial.
 //! Guarantee: a rewritten comparison holds for the same numbers.
 
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, IntrinsicType, Literal, Pipeline, Relation, SpansetExpr,
     SpansetOp, Stage, Target,
 };

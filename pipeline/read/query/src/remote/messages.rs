@@ -3,7 +3,7 @@
 use vivace_input::read_duration;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{Label, LabelValue};
-use vivace_traceql::ast::{Attribute, IntrinsicType, Kind, Status, Target};
+use vivace_traceql_syntax::ast::{Attribute, IntrinsicType, Kind, Status, Target};
 
 use super::error::RemoteError;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_model::{UnixNanos, nanos};
-use vivace_traceql::Grid;
+use vivace_traceql_evaluation::Grid;
 
 use super::call::PARTS_MAX;
 use super::error::{Cause, RemoteError};

@@ -12,8 +12,9 @@ use vivace_model::time_units::MILLISECOND;
 use vivace_proto::internal::{
     FoundRoot, FoundSpan, FoundSpanset, FoundTrace, Search, ServiceStats, TraceSummary,
 };
-use vivace_traceql::ast::{Body, Pipeline, SpansetExpr, Stage};
-use vivace_traceql::{TraceOrder, parse};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::{Body, Pipeline, SpansetExpr, Stage};
+use vivace_traceql_syntax::parse;
 
 use super::call::{Call, RequestKind};
 use super::dialect::Dialect;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, Weighting};
-use vivace_traceql::ast::{Attribute, MetricsExpr, MetricsFunction, Target};
+use vivace_traceql_syntax::ast::{Attribute, MetricsExpr, MetricsFunction, Target};
 
 use self::labels::is_nil;
 use self::response::{SeriesMap, is_same_count, total};

@@ -7,8 +7,8 @@ use vivace_model::UnixNanos;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue, Search};
-use vivace_traceql::ast::{Attribute, Query, Target};
-use vivace_traceql::parse_lenient_filter;
+use vivace_traceql_syntax::ast::{Attribute, Query, Target};
+use vivace_traceql_syntax::parse_lenient_filter;
 
 use super::call::{Call, RequestKind, run_all};
 use super::dialect::Dialect;

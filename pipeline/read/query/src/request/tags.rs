@@ -6,7 +6,7 @@ use std::time::Duration;
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{LabelValue, TagNamesKind, TagValuesKind, label_value};
-use vivace_traceql::ast::{self, Attribute, FieldExpr, Intrinsic, IntrinsicType, Target};
+use vivace_traceql_syntax::ast::{self, Attribute, FieldExpr, Intrinsic, IntrinsicType, Target};
 
 use super::check_range;
 use crate::plan::SearchQuery;

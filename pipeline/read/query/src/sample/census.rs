@@ -10,12 +10,13 @@ use vivace_model::UnixNanos;
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{DrawnTrace, SeriesKind};
-use vivace_traceql::ast::{
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_results::draw::Stratum;
+use vivace_traceql_results::{Series, SeriesMerger};
+use vivace_traceql_syntax::ast::{
     BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
     Status,
 };
-use vivace_traceql::draw::Stratum;
-use vivace_traceql::{Grid, Series, SeriesMerger};
 
 use super::draw::{Drawn, Population, unless_refused};
 use crate::plan::SearchQuery;

@@ -9,7 +9,7 @@ use vivace_model::{Partition, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{DrawKind, DrawnTrace};
-use vivace_traceql::ast::{Body, Pipeline, Query};
+use vivace_traceql_syntax::ast::{Body, Pipeline, Query};
 
 use super::{Coverage, partitions};
 use crate::jobs::runner::{JobRunner, RunnerEvent};

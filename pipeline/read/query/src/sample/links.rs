@@ -8,7 +8,7 @@ use vivace_proto::internal::DrawnTrace;
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_trace::shared_ids::id_number;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use super::draw::{Drawn, Population};
 use super::{Coverage, SHRINK_FACTOR, Sample, SampledTrace};

@@ -14,8 +14,9 @@ use vivace_proto::internal::{DrawnTrace, Search};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, TracesData};
 use vivace_spans::{RecordBatch, assemble, decode_batches, decoded_bytes, to_traces_data, with_all_rows};
 use vivace_trace::shared_ids::id_number;
-use vivace_traceql::ast::Intrinsic;
-use vivace_traceql::{GroupLimit, ScanPlan, Spans, Value};
+use vivace_traceql_evaluation::{ScanPlan, Spans, Value};
+use vivace_traceql_results::GroupLimit;
+use vivace_traceql_syntax::ast::Intrinsic;
 
 use super::SampledTrace;
 use super::draw::{Drawn, Population};

@@ -4,7 +4,7 @@
 use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach};
 use vivace_proto::internal::{FoundTrace, TraceSummary};
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use super::searched_since::FoundTime;
 

@@ -1,5 +1,5 @@
 //! Finds the first of all matching spans by the value of a column.
-//! Owns: the windows in which a search goes through its range. Does not own: the order (vivace-traceql).
+//! Owns: the windows in which a search goes through its range. Does not own: the order (vivace-traceql-results).
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,8 +9,9 @@ use vivace_model::UnixNanos;
 use vivace_proto::internal::RowsKind;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, Intrinsic, Literal, Pipeline, Query, Stage};
-use vivace_traceql::{GroupLimit, LabelKey, SpanRow, TopRows};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_results::{GroupLimit, SpanRow, TopRows};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, Intrinsic, Literal, Pipeline, Query, Stage};
 
 use super::NO_TRACE_LIMIT;
 use crate::jobs::runner::{JobRunner, RunnerEvent};

@@ -7,8 +7,8 @@
 use vivace_digest::samples::TIERS;
 use vivace_proto::internal::SampleRate;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql::Omissions;
-use vivace_traceql::ast::{Body, Literal, Query, SAMPLE_HINTS};
+use vivace_traceql_results::Omissions;
+use vivace_traceql_syntax::ast::{Body, Literal, Query, SAMPLE_HINTS};
 
 use crate::plan::scope::Portion;
 use crate::plan::{Inventory, SearchQuery, TierSize};

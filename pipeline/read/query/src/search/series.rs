@@ -8,8 +8,9 @@ use tokio::time::timeout_at;
 use vivace_memory::Part;
 use vivace_model::ErrorKind;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql::ast::{Attribute, Body, MetricsExpr};
-use vivace_traceql::{FinishOptions, Finished, Grid, LocalDays, Series, SeriesMerger};
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_results::{FinishOptions, Finished, LocalDays, Series, SeriesMerger};
+use vivace_traceql_syntax::ast::{Attribute, Body, MetricsExpr};
 
 use super::NO_TRACE_LIMIT;
 use super::sampling::{Attempt, SampleHint, Sampling};

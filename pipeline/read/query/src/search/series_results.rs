@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use vivace_memory::Permit;
 use vivace_proto::internal::FoundSeries;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::SeriesMerger;
+use vivace_traceql_results::SeriesMerger;
 
 use crate::{MemoryPermit, QueryError, compute};
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use vivace_model::reach::Reach;
 use vivace_proto::internal::{FoundTrace, FoundTraces, TraceSummary};
-use vivace_traceql::{TraceOrder, TracesMerger};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_results::TracesMerger;
 
 use super::candidate::{SortKey, TraceKey, id_of};
 

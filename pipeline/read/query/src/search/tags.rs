@@ -3,7 +3,7 @@
 use vivace_memory::{Part, Permit};
 use vivace_proto::internal::FoundTags;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::TagsMerger;
+use vivace_traceql_results::TagsMerger;
 
 use super::NO_TRACE_LIMIT;
 use crate::jobs::runner::{JobRunner, RunnerEvent};

@@ -11,7 +11,8 @@ use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundRoot, FoundTrace, FoundTraces};
-use vivace_traceql::{TraceOrder, TracesMerger, merge_summary};
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_results::{TracesMerger, merge_summary};
 
 use super::candidate::{Candidate, SortKey, TraceKey, id_of};
 use super::locations::TraceLocations;

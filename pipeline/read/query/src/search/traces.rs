@@ -1,6 +1,6 @@
 //! Finds the newest or the slowest traces, up to a limit, and stops when no other can be among them.
 //! Owns: which jobs are still needed, when the search ends, and what it answers if its time runs out.
-//! Does not own: which traces are final (`top_traces`), merging the results of one trace (vivace-traceql).
+//! Does not own: which traces are final (`top_traces`), merging the results of one trace (vivace-traceql-results).
 //!
 //! Blocks are searched newest first. Once `limit` candidates are known, summaries of their other fragments are
 //! requested for the true start times: first of those nearby, then of as many as the trace reaches. A trace is final
@@ -16,7 +16,7 @@ use vivace_model::duration_text::format_duration;
 use vivace_model::time_units::{MINUTE, SECOND};
 use vivace_model::{UnixNanos, counted};
 use vivace_proto::internal::FoundTrace;
-use vivace_traceql::TraceOrder;
+use vivace_traceql_evaluation::TraceOrder;
 
 use super::limit_share::share_of;
 use super::locations::TraceLocations;

@@ -9,7 +9,7 @@ use vivace_model::{TraceId, WorkBudget};
 use vivace_proto::internal::{OutlineColumns, OutlineFragment};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::Excerpt;
-use vivace_traceql::{EvalError, VisibleSpans};
+use vivace_traceql_evaluation::{EvalError, VisibleSpans};
 
 use super::by_id::{decode_part, decoded_bytes};
 use super::filter::columns_bytes;

@@ -1,6 +1,6 @@
 //! Removes the spans of a trace that do not match a filter.
 //! Owns: which filters are allowed, and which relatives of matching spans are returned. Does not own: the meaning of a
-//! filter (vivace-traceql).
+//! filter (vivace-traceql-evaluation).
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
@@ -12,8 +12,8 @@ use vivace_proto::internal::TracesKind;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, RecordBatch, to_traces_data, unfolded};
-use vivace_traceql::ast::{Attribute, Body, Intrinsic, Query, SpansetExpr, Stage, Target};
-use vivace_traceql::{CompiledQuery, EvalError, ScanPlan, Spans, Value};
+use vivace_traceql_evaluation::{CompiledQuery, EvalError, ScanPlan, Spans, Value};
+use vivace_traceql_syntax::ast::{Attribute, Body, Intrinsic, Query, SpansetExpr, Stage, Target};
 
 use crate::QueryError;
 
@@ -215,7 +215,7 @@ impl SpanTree {
 mod tests {
     use vivace_proto::otlp::trace::Span;
     use vivace_testkit::{attribute, of_resource};
-    use vivace_traceql::parse;
+    use vivace_traceql_syntax::parse;
 
     use super::*;
 

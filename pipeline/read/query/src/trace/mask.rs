@@ -6,7 +6,7 @@ use vivace_model::{TraceId, WorkBudget};
 use vivace_proto::otlp::common::{AnyValue, InstrumentationScope, KeyValue, any_value};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use super::filter::{Hierarchy, TraceFilter};
 use crate::QueryError;

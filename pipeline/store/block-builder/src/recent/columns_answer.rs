@@ -25,7 +25,7 @@ use vivace_spans::{
     ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_extents, trace_runs, with_element_keys,
     with_only_exceptions,
 };
-use vivace_traceql::{PlanKind, Relevant, ScanPlan, Spans, unmark};
+use vivace_traceql_evaluation::{PlanKind, Relevant, ScanPlan, Spans, unmark};
 
 use super::error::{RecentError, RecentStream};
 use super::segment_range::SegmentRange;

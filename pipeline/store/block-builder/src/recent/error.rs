@@ -8,7 +8,7 @@ use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Offset, Partition, TenantError, causes};
 use vivace_spans::ColumnError;
-use vivace_traceql::EvalError;
+use vivace_traceql_evaluation::EvalError;
 
 use super::buffer::NotBuffered;
 

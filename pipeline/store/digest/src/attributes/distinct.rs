@@ -10,8 +10,8 @@ use arrow::datatypes::{Float64Type, Int64Type, TimestampNanosecondType};
 use vivace_block::EncodedColumn;
 use vivace_model::scan::UNNAMED_MAX;
 use vivace_model::schema::{self, AttributeScope};
-use vivace_traceql::ast::{Attribute, Target};
-use vivace_traceql::{ColumnVector, EvalError, Spans, Value};
+use vivace_traceql_evaluation::{ColumnVector, EvalError, Spans, Value};
+use vivace_traceql_syntax::ast::{Attribute, Target};
 
 use super::keys::INTRINSICS;
 use super::time_bounds::TimeBounds;

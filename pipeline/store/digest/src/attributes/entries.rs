@@ -91,7 +91,7 @@ fn hash_of(key: KeyHash, value: &Scalar<'_>) -> u64 {
 #[cfg(test)]
 mod tests {
     use vivace_model::schema::AttributeScope;
-    use vivace_traceql::ast::Target;
+    use vivace_traceql_syntax::ast::Target;
 
     use super::*;
     use crate::attributes::time_bounds::TimeBounds;

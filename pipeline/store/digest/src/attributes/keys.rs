@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use vivace_model::indexed_keys;
 use vivace_model::schema::{self, AttributeScope};
-use vivace_traceql::ast::{Intrinsic, Target};
+use vivace_traceql_syntax::ast::{Intrinsic, Target};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// The intrinsics that are treated as attributes, with their columns, which are also their keys.

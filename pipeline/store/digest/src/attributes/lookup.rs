@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use vivace_model::scan::{Condition, ScanColumn, Test, is_id_key};
 use vivace_model::schema::EVENTS;
 use vivace_proto::internal::label_value::Value;
-use vivace_traceql::Lists;
-use vivace_traceql::ast::{Intrinsic, Target};
+use vivace_traceql_evaluation::Lists;
+use vivace_traceql_syntax::ast::{Intrinsic, Target};
 
 use super::keys::{AttributeName, INTRINSIC_SCOPE, INTRINSICS, KeyHash, NOTHING_INDEXED, Omissions};
 use super::names::{Page, page_of};

@@ -8,7 +8,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use prost::{DecodeError, Message};
 use vivace_proto::internal::LabelValue;
-use vivace_traceql::{LabelKey, Value};
+use vivace_traceql_evaluation::{LabelKey, Value};
 
 use super::distinct::{Attributes, FastMap, Scalar};
 use super::keys::{AttributeName, INTRINSIC_SCOPE, KeyHash};

@@ -6,7 +6,7 @@ use vivace_model::indexed_keys;
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundTagScope, FoundTags, Search};
-use vivace_traceql::ast::{Attribute, Target};
+use vivace_traceql_syntax::ast::{Attribute, Target};
 
 use super::keys::{AttributeName, INTRINSIC_SCOPE};
 use super::names::{NAMES_PAGE, Page, StoredAttribute, page_of};

@@ -14,7 +14,7 @@ use vivace_model::time_units::SECOND;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_spans::{ColumnError, numbers};
-use vivace_traceql::service_bit;
+use vivace_traceql_results::service_bit;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::header::TIERS;

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use prost::Message;
 use vivace_model::scan::TimeRange;
-use vivace_traceql::{LargeTraces, Omissions, OrdinaryTraces};
+use vivace_traceql_results::{LargeTraces, Omissions, OrdinaryTraces};
 
 use crate::CHECKSUM_BYTES;
 

@@ -3,7 +3,8 @@
 //! others, as a late consumer and its request do. A rare one of such a kind would pass for a whole trace.
 
 use hashbrown::HashMap;
-use vivace_traceql::{RareFragment, TraceContext};
+use vivace_traceql_evaluation::TraceContext;
+use vivace_traceql_results::RareFragment;
 
 use super::read::OpenTier;
 use super::roster::{Member, OUTCOME_BITS, is_drawn};

@@ -9,7 +9,7 @@
 
 use hashbrown::{HashMap, HashSet};
 use prost::Message;
-use vivace_traceql::{Extent, LargeTraces, OrdinaryTraces};
+use vivace_traceql_results::{Extent, LargeTraces, OrdinaryTraces};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A trace with more spans in a block is in no tier: it would outweigh all others, or be missed without a sign.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_testkit::attribute;
-use vivace_traceql::TraceContext;
+use vivace_traceql_evaluation::TraceContext;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::shop::{Shop, Trace, trace_id};

@@ -13,9 +13,9 @@ use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, KIND, NESTED_SET_PARENT, STATUS_CODE};
 use vivace_model::{Partition, UnixNanos, nanos};
 use vivace_spans::{assemble_trees, numbers, with_all_rows};
-use vivace_traceql::Spans;
-use vivace_traceql::ast::{Kind, Status};
-use vivace_traceql::joins::CLOSE_SLACK;
+use vivace_traceql_evaluation::Spans;
+use vivace_traceql_evaluation::joins::CLOSE_SLACK;
+use vivace_traceql_syntax::ast::{Kind, Status};
 
 use super::fragments::{Fragment, Fragments, ReadGroups};
 use super::held::{Held, Hold};

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use vivace_proto::internal::FoundSeries;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
-use vivace_traceql::{GroupLimit, LabelKey, PlanKind, ScanPlan};
+use vivace_traceql_evaluation::{LabelKey, PlanKind, ScanPlan};
+use vivace_traceql_results::GroupLimit;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Target};
 
 use super::table::{Errors, Key, StoredErrors, StoredRow};
 use crate::dictionary::{Decoder, Renumbering, UNKNOWN};

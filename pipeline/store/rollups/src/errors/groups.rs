@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use vivace_model::IndirectSort;
-use vivace_traceql::LabelKey;
+use vivace_traceql_evaluation::LabelKey;
 
 use super::cell::Cell;
 use super::reasons::{DISTINCTIONS, template_at};

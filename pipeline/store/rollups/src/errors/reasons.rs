@@ -8,8 +8,8 @@ use vivace_model::conventions::spellings::{
     ERROR, EXCEPTION_MESSAGE, EXCEPTION_TYPE, HTTP_STATUS, LOG_LEVEL, LOG_MESSAGE, PROXY_FLAGS, RPC_STATUS,
     is_ambiguous,
 };
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Target};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Target};
 
 use super::template::{SEPARATOR, Template};
 

@@ -10,8 +10,8 @@ use vivace_model::schema::{DURATION_NANOS, START_TIME};
 use vivace_model::time_units::MINUTE;
 use vivace_model::{SpanId, TraceId, Weight};
 use vivace_spans::numbers;
-use vivace_traceql::ast::{Attribute, Intrinsic, Kind};
-use vivace_traceql::{EvalError, LabelKey, Lists, Spans, Value};
+use vivace_traceql_evaluation::{EvalError, LabelKey, Lists, Spans, Value};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Kind};
 
 use super::cell::Cell;
 use super::reasons::{LABELS, stored_templates};

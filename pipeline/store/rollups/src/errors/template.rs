@@ -3,8 +3,8 @@
 //! Does not own: what the telling part is ([`telling_part`]), and what a variable is (`variables`).
 
 use vivace_model::conventions::telling_part;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr};
 
 use super::variables::{pattern_between, variables_of};
 

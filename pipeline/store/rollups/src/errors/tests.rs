@@ -3,8 +3,8 @@
 use prost::Message;
 use vivace_model::Weight;
 use vivace_model::time_units::{HOUR, MINUTE};
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Target};
 
 use super::table::{KEYS_MAX, StoredErrors};
 use super::*;

@@ -10,8 +10,8 @@ use std::io;
 
 use bytes::Bytes;
 use prost::Message;
-use vivace_traceql::ast::Attribute;
-use vivace_traceql::rollup::{Detail, Rollup};
+use vivace_traceql_results::rollup::{Detail, Rollup};
+use vivace_traceql_syntax::ast::Attribute;
 use zstd::bulk::{Compressor, Decompressor};
 
 use self::cells::{StoredCells, StoredDurations};

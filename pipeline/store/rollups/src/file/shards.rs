@@ -2,9 +2,9 @@
 //! reads an eighth of it, and one for requests skips the many names of queries and URLs.
 //! Owns: the shard of a tuple, and the shards that a query needs.
 
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Intrinsic};
-use vivace_traceql::rollup::{Rollup, RollupCollector, TupleValue};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_results::rollup::{Rollup, RollupCollector, TupleValue};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The number of shards for the names of services. One more has the services that are unknown or no string.

@@ -5,8 +5,8 @@ use std::io;
 
 use bytes::Bytes;
 use vivace_digest::DigestError;
-use vivace_traceql::ast::Attribute;
-use vivace_traceql::rollup::{Detail, Rollup, Shape};
+use vivace_traceql_results::rollup::{Detail, Rollup, Shape};
+use vivace_traceql_syntax::ast::Attribute;
 
 use crate::errors::Errors;
 use crate::file::OpenFile;

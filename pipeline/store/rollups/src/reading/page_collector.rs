@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use vivace_digest::DigestError;
-use vivace_traceql::EvalError;
-use vivace_traceql::rollup::{Detail, Rollup};
+use vivace_traceql_evaluation::EvalError;
+use vivace_traceql_results::rollup::{Detail, Rollup};
 
 use crate::file::footer::UsedPage;
 use crate::file::shards::Shards;

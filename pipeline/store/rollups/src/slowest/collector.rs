@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use prost::Message;
 use vivace_proto::internal::{BoundedTime, BoundedTrace, DurationBounds};
-use vivace_traceql::ast::Attribute;
-use vivace_traceql::{PlanKind, ScanPlan};
+use vivace_traceql_evaluation::{PlanKind, ScanPlan};
+use vivace_traceql_syntax::ast::Attribute;
 
 use super::page::{SlowTrace, StoredPage, StoredPeriod, StoredRanking};
 use super::tuples::{Tuple, dimensions};

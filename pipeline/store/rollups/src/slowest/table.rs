@@ -9,8 +9,9 @@ use vivace_model::Partition;
 use vivace_model::schema::START_TIME;
 use vivace_model::time_units::SECOND;
 use vivace_spans::numbers;
-use vivace_traceql::ast::Attribute;
-use vivace_traceql::{EvalError, SpanTimes, Spans};
+use vivace_traceql_evaluation::{EvalError, Spans};
+use vivace_traceql_results::SpanTimes;
+use vivace_traceql_syntax::ast::Attribute;
 
 use super::page::{SlowTrace, StoredPage, StoredPeriod, StoredRanking};
 use super::ranking::Ranking;

@@ -8,7 +8,8 @@ use vivace_model::Partition;
 use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{DurationBounds, Search, TracesKind};
-use vivace_traceql::{CompiledQuery, LabelKey, ScanPlan, parse};
+use vivace_traceql_evaluation::{CompiledQuery, LabelKey, ScanPlan};
+use vivace_traceql_syntax::parse;
 
 use super::page::{SlowTrace, StoredRanking, StoredRow};
 use super::ranking::{Ranking, TRACES_MAX, TUPLES_MAX};

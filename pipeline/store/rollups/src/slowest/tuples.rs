@@ -1,8 +1,8 @@
 //! The dimensions of the table of the slowest traces, and the tuples of a batch.
 
-use vivace_traceql::ast::{Attribute, Intrinsic};
-use vivace_traceql::rollup::fingerprints;
-use vivace_traceql::{ColumnVector, CompiledQuery, EvalError, LabelKey, Lists, Spans, Values};
+use vivace_traceql_evaluation::{ColumnVector, CompiledQuery, EvalError, LabelKey, Lists, Spans, Values};
+use vivace_traceql_results::rollup::fingerprints;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic};
 
 use crate::dictionary::known_value;
 use crate::table::resource_dimensions;

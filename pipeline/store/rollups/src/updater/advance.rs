@@ -12,7 +12,7 @@ use vivace_digest::DigestError;
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::time_units::SECOND;
 use vivace_model::{BlockId, Partition, UnixNanos};
-use vivace_traceql::joins::CLOSE_SLACK;
+use vivace_traceql_evaluation::joins::CLOSE_SLACK;
 
 use super::jobs::check_total;
 use super::starts::{Starts, children_of};

@@ -11,7 +11,7 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::Projection;
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
 use vivace_spans::numbers;
-use vivace_traceql::joins::PARENT_REACH;
+use vivace_traceql_evaluation::joins::PARENT_REACH;
 
 use crate::sources::Source;
 use crate::windows::{Window, WindowSums, Windows};

@@ -11,7 +11,8 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
     self, DigestLookup, DigestSection, FoundTags, JobCosts, RemainingRowGroups, SearchJobMetrics,
 };
-use vivace_traceql::{PlanKind, ScanPlan, TagsMerger};
+use vivace_traceql_evaluation::{PlanKind, ScanPlan};
+use vivace_traceql_results::TagsMerger;
 
 use super::reported;
 use crate::compute::compute;

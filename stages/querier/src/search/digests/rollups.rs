@@ -14,8 +14,8 @@ use vivace_proto::internal::{self, CountsJob, Gap, JobCosts, SearchJobMetrics};
 use vivace_rollups::errors::ErrorCollector;
 use vivace_rollups::slowest::SlowestCollector;
 use vivace_rollups::{Input, Metrics, PageCollector, ReadError, Reading, RollupFile, Times};
-use vivace_traceql::ast::Reach;
-use vivace_traceql::{EvalError, PlanKind, RollupNeeds};
+use vivace_traceql_evaluation::{EvalError, PlanKind, RollupNeeds};
+use vivace_traceql_syntax::ast::Reach;
 
 use crate::compute::compute;
 use crate::search::Search;

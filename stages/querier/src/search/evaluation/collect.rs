@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use vivace_model::scan::{Projection, TraceRuns};
-use vivace_traceql::{Collector, EvalError, NeededRows, PlanKind, ScanPlan, Spans};
+use vivace_traceql_evaluation::{EvalError, PlanKind, ScanPlan, Spans};
+use vivace_traceql_results::{Collector, NeededRows};
 
 use super::filter_batch::FilterBatch;
 use super::select::Selection;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use arrow::array::RecordBatch;
 use futures::{StreamExt, TryStreamExt, stream};
-use vivace_traceql::Collector;
+use vivace_traceql_results::Collector;
 
 use super::Evaluation;
 use super::filter_batch::{FilterBatch, rows_in_unit};

@@ -10,7 +10,8 @@ use vivace_block::merge_ranges;
 use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::SearchJobMetrics;
-use vivace_traceql::{Batch, EvalError, NeededRows, ScanPlan, Spans};
+use vivace_traceql_evaluation::{EvalError, ScanPlan, Spans};
+use vivace_traceql_results::{Batch, NeededRows};
 
 use crate::JobError;
 use crate::search::scan_units::ScanUnit;

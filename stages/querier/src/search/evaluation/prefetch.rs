@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use vivace_model::scan::Projection;
-use vivace_traceql::{PlanKind, Selected};
+use vivace_traceql_evaluation::{PlanKind, Selected};
 
 use super::Evaluation;
 use super::filter_batch::FilterBatch;

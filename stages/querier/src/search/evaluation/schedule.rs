@@ -10,7 +10,8 @@ use futures::{StreamExt, TryStreamExt, stream, try_join};
 use tokio::sync::{mpsc, oneshot};
 use vivace_model::UnixNanos;
 use vivace_model::scan::Condition;
-use vivace_traceql::{Collector, PlanKind, TraceOrder};
+use vivace_traceql_evaluation::{PlanKind, TraceOrder};
+use vivace_traceql_results::Collector;
 
 use super::read_ahead::ReadAhead;
 use super::select::Selection;

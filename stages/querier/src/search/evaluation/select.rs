@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vivace_block::merge_ranges;
 use vivace_model::scan::Projection;
-use vivace_traceql::{PlanKind, Selected, Spans};
+use vivace_traceql_evaluation::{PlanKind, Selected, Spans};
 
 use super::drawn_traces::drawn_traces;
 use super::filter_batch::{FilterBatch, runs_of_traces};

@@ -1,13 +1,13 @@
 //! Defers the starts of a row group's spans until some have matched, and reads them only if the collector needs them.
 //! Those of a stretched row group are read first.
-//! Does not own: which searches need starts (vivace-traceql).
+//! Does not own: which searches need starts (vivace-traceql-evaluation).
 
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use vivace_model::scan::{Condition, Projection};
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
-use vivace_traceql::{Selected, Spans};
+use vivace_traceql_evaluation::{Selected, Spans};
 
 use super::Evaluation;
 use super::filter_batch::FilterBatch;

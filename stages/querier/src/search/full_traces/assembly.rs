@@ -1,7 +1,7 @@
 //! Evaluates the query on the candidates of a search for full traces.
 //! Owns: which traces lie in one unit, and assembling the others.
-//! Does not own: which traces may match (`candidates`), the meaning of a query (vivace-traceql), how fragments are
-//! assembled (vivace-spans).
+//! Does not own: which traces may match (`candidates`), the meaning of a query (vivace-traceql-evaluation), how
+//! fragments are assembled (vivace-spans).
 //! Guarantee: a full trace has its spans in all units of the candidates, each once, whatever their times are.
 //! Memory:
 //! - the ids and times of the traces in the units of the candidates (`id_budget`)
@@ -20,7 +20,8 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TimeRange, TraceRuns};
 use vivace_model::schema::START_TIME;
 use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
-use vivace_traceql::{Collector, EvalError, ScanPlan};
+use vivace_traceql_evaluation::{EvalError, ScanPlan};
+use vivace_traceql_results::Collector;
 
 use super::candidates::Candidates;
 use crate::JobError;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use vivace_model::scan::Projection;
-use vivace_traceql::Spans;
+use vivace_traceql_evaluation::Spans;
 
 use super::indexed_unit::IndexedUnit;
 use crate::JobError;

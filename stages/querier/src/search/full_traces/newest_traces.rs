@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use vivace_model::UnixNanos;
 use vivace_model::scan::TimeRange;
-use vivace_traceql::Collector;
+use vivace_traceql_results::Collector;
 
 use super::assembly;
 use super::candidates::{CandidateFinder, CandidateSources, Order};

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_model::scan::Projection;
 use vivace_proto::internal::Subjob;
-use vivace_traceql::{Collector, SpanTimes};
+use vivace_traceql_results::{Collector, SpanTimes};
 
 use super::assembly;
 use super::candidates::Candidates;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::{FutureExt, StreamExt, TryStreamExt, future, stream};
 use vivace_model::scan::{Condition, TimeRange, TraceShare};
 use vivace_proto::internal::{SUBJOB_ROW_GROUPS, Subjob};
-use vivace_traceql::{ScanPlan, Spans, probe_condition};
+use vivace_traceql_evaluation::{ScanPlan, Spans, probe_condition};
 
 use super::{Subset, TraceChoice};
 use crate::JobError;

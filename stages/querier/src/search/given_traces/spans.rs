@@ -8,7 +8,7 @@ use vivace_block::merge_ranges;
 use vivace_proto::internal::FoundSpans;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_spans::encode_batch;
-use vivace_traceql::EvalError;
+use vivace_traceql_evaluation::EvalError;
 
 use crate::JobError;
 use crate::compute::compute;

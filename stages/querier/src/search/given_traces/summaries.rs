@@ -7,7 +7,8 @@ use std::sync::Arc;
 use vivace_model::IndirectSort;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTrace, FoundTraces};
-use vivace_traceql::{ScanPlan, merge_summary};
+use vivace_traceql_evaluation::ScanPlan;
+use vivace_traceql_results::merge_summary;
 
 use crate::JobError;
 use crate::search::Search;

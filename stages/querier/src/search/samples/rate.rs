@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_proto::internal::SampleRate;
-use vivace_traceql::TraceWeights;
+use vivace_traceql_results::TraceWeights;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::search::evaluation::{UnitTask, drawn_traces, equal_part};

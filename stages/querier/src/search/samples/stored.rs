@@ -11,7 +11,7 @@ use vivace_job::{FollowUp, JobOutcome};
 use vivace_model::scan::TraceShare;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics, StoredSamples};
-use vivace_traceql::TraceWeights;
+use vivace_traceql_results::TraceWeights;
 
 use crate::compute::compute;
 use crate::id_budget::IdLease;

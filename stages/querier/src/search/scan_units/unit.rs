@@ -19,7 +19,7 @@ use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{IndirectSort, UnixNanos, WorkBudget};
 use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics};
 use vivace_spans::trace_extents;
-use vivace_traceql::EvalError;
+use vivace_traceql_evaluation::EvalError;
 
 use super::tag_names;
 use super::trace_filters::{TraceFilters, TraceIds, path_of};

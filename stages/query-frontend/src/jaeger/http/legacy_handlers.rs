@@ -13,7 +13,7 @@ use vivace_endpoint::response::json::Object;
 use vivace_endpoint::response::streamed_body::written;
 use vivace_query::QueryError;
 use vivace_summaries::monitor::{Measure, Monitor, STEP_MIN};
-use vivace_traceql::ast::{Kind, Pipeline};
+use vivace_traceql_syntax::ast::{Kind, Pipeline};
 
 use super::request::{HandlerResult, Request};
 use crate::jaeger::context::Context;

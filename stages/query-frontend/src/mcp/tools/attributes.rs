@@ -6,7 +6,7 @@ use vivace_model::counted;
 use vivace_query::{QueryError, Reports, Tags, TagsRequest, compute};
 use vivace_suggestions::QueryOutcome;
 use vivace_summaries::facets::{Facet, FacetValue, Facets, facets};
-use vivace_traceql::ast::{Attribute, Field, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline};
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;

@@ -9,7 +9,7 @@ use vivace_model::{UnixNanos, counted};
 use vivace_query::{QueryError, Reports, SeriesRequest};
 use vivace_suggestions::QueryOutcome;
 use vivace_summaries::differences::differences;
-use vivace_traceql::ast::{Attribute, Body, MetricsExpr, MetricsFunction, Pipeline, Query};
+use vivace_traceql_syntax::ast::{Attribute, Body, MetricsExpr, MetricsFunction, Pipeline, Query};
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
@@ -117,7 +117,7 @@ async fn absent_services(
             ..SeriesRequest::new(Query { body, hints: Vec::new() }.into(), time)
         };
         let found = call.api.engine.series(&call.caller, request, Reports::none()).await?;
-        for (labels, count) in vivace_traceql::instant(&found.value.finished) {
+        for (labels, count) in vivace_traceql_results::instant(&found.value.finished) {
             if let Some((_, service)) = labels.first() {
                 counts.entry(service.plain().into_owned()).or_default()[side] = count;
             }

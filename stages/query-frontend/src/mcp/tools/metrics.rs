@@ -7,8 +7,9 @@ use vivace_model::quantity::{self, within_margin};
 use vivace_model::{UnixNanos, go_duration};
 use vivace_query::{ESTIMATED, QueryError, Reports, SeriesRequest, compute};
 use vivace_suggestions::QueryOutcome;
-use vivace_traceql::ast::Body;
-use vivace_traceql::{Grid, Series, Support};
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_results::{Series, Support};
+use vivace_traceql_syntax::ast::Body;
 
 use super::table::{TABLE, grouping};
 use crate::mcp::answer::ToolOutput;
@@ -181,7 +182,7 @@ fn sample(series: &Series, interval: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use vivace_traceql::Margin;
+    use vivace_traceql_results::Margin;
 
     use super::*;
 

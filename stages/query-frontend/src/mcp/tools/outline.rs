@@ -11,7 +11,7 @@ use vivace_trace::OutlineFlags;
 use vivace_trace::find::{Matcher, Needle};
 use vivace_trace::folding::{Folding, Line};
 use vivace_trace::outline::Outline;
-use vivace_traceql::ast::Kind;
+use vivace_traceql_syntax::ast::Kind;
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;

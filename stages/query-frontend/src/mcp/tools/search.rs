@@ -9,8 +9,8 @@ use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, Label, TraceSu
 use vivace_query::{QueryError, Reports, SearchRequest, TraceRequest};
 use vivace_suggestions::QueryOutcome;
 use vivace_trace::outline::outlasts_root;
-use vivace_traceql::ast::{Kind, Literal, Status};
-use vivace_traceql::stand_in_for_root;
+use vivace_traceql_results::stand_in_for_root;
+use vivace_traceql_syntax::ast::{Kind, Literal, Status};
 
 use super::table::{TABLE, grouping};
 use crate::mcp::answer::ToolOutput;

@@ -6,7 +6,7 @@ use vivace_query::{ESTIMATED, QueryError, QueryResult};
 use vivace_suggestions::QueryOutcome;
 use vivace_summaries::service_map::{self, Edge, Node, ServiceMap, Unjoined};
 use vivace_summaries::{Latency, Scope, services};
-use vivace_traceql::ast::{Attribute, Field, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline};
 
 use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;

@@ -10,7 +10,7 @@ use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use vivace_query::{QueryError, compute_over};
 use vivace_summaries::plain::{attributes_of, status_of};
-use vivace_traceql::ast::Kind;
+use vivace_traceql_syntax::ast::Kind;
 
 use super::attributes::written;
 use crate::mcp::answer::ToolOutput;

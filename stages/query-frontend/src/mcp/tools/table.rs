@@ -8,7 +8,7 @@ use vivace_query::{ESTIMATED, QueryError};
 use vivace_suggestions::QueryOutcome;
 use vivace_summaries::llm::LlmMapping;
 use vivace_summaries::tables::{self, TableRequest, View, parse_columns};
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;

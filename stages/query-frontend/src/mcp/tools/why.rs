@@ -11,7 +11,7 @@ use vivace_model::quantity::percent;
 use vivace_model::{UnixNanos, counted};
 use vivace_query::QueryError;
 use vivace_suggestions::QueryOutcome;
-use vivace_traceql::ast::{Attribute, Field};
+use vivace_traceql_syntax::ast::{Attribute, Field};
 
 use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;

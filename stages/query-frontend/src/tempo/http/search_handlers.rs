@@ -32,8 +32,8 @@ use vivace_query::{
     ESTIMATED, QueryError, QueryResult, Reports, SearchRequest, SeriesRequest, TimeSeries, rfc_3339,
 };
 use vivace_suggestions::QueryOutcome;
-use vivace_traceql::TraceOrder;
-use vivace_traceql::ast::Attribute;
+use vivace_traceql_evaluation::TraceOrder;
+use vivace_traceql_syntax::ast::Attribute;
 
 use self::continuation::Continuation;
 use self::search_lines::Failures;

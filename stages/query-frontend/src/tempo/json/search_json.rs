@@ -12,8 +12,8 @@ use vivace_api::messages::{
 use vivace_api::{Double, Estimate, KeyValue, Number, Suggestion};
 use vivace_proto::internal::TraceSummary;
 use vivace_proto::{otlp, tempopb};
-use vivace_traceql::ast::{Unit, Units};
-use vivace_traceql::{Margin, Support, stand_in_for_root};
+use vivace_traceql_results::{Margin, Support, stand_in_for_root};
+use vivace_traceql_syntax::ast::{Unit, Units};
 
 use super::LazyList;
 use crate::tempo::responses::SearchLine;

@@ -10,8 +10,8 @@ use vivace_proto::tempopb::{
     TimeSeries, TraceSearchMetadata,
 };
 use vivace_testkit::attribute;
-use vivace_traceql::ast::{Unit, Units};
-use vivace_traceql::{Margin, Support};
+use vivace_traceql_results::{Margin, Support};
+use vivace_traceql_syntax::ast::{Unit, Units};
 
 use super::{Remarks, WriteJson};
 use crate::tempo::responses::SearchLine;

@@ -10,8 +10,8 @@ use vivace_proto::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample, TimeSeries,
 };
 use vivace_query::{Config, QueryResult, Warnings};
-use vivace_traceql::ast::Literal;
-use vivace_traceql::{Margin, Series};
+use vivace_traceql_results::{Margin, Series};
+use vivace_traceql_syntax::ast::Literal;
 
 use super::{attribute, search_metrics};
 

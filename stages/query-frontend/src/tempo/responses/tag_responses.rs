@@ -8,7 +8,7 @@ use vivace_proto::tempopb::{
     SearchTagsV2Scope, TagValue,
 };
 use vivace_query::QueryResult;
-use vivace_traceql::ast::Intrinsic;
+use vivace_traceql_syntax::ast::Intrinsic;
 
 use super::{metadata_metrics, text, type_name};
 use crate::tempo::tags::{ALL_SCOPES, INTRINSIC_SCOPE};

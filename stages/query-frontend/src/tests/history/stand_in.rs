@@ -69,7 +69,7 @@ fn typed(query: &str) -> String {
 }
 
 async fn evaluate(fixture: &Fixture, uri: &Uri, mut asked: Asked) -> Value {
-    assert!(!asked.get("q").is_some_and(|query| vivace_traceql::has_roles(query)), "{asked:?}");
+    assert!(!asked.get("q").is_some_and(|query| vivace_traceql_evaluation::has_roles(query)), "{asked:?}");
     asked.entry("q".into()).and_modify(|query| *query = typed(query));
     let pairs =
         asked.iter().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));

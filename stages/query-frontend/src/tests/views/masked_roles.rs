@@ -2,7 +2,7 @@
 
 use vivace_proto::otlp::trace::Status;
 use vivace_testkit::of_resource;
-use vivace_traceql::ast::Intrinsic;
+use vivace_traceql_syntax::ast::Intrinsic;
 
 use super::*;
 

@@ -13,7 +13,7 @@ use vivace_summaries::errors::kind_id;
 use vivace_summaries::roles::is_request;
 use vivace_summaries::timeline::Axis;
 use vivace_summaries::{Scope, is_in_environment};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
 
 use crate::changes::counting::{Environment, Sender, aggregate, exact_groups, label, nanos_of};
 use crate::changes::error_counts::total;

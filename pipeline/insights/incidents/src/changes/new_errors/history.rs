@@ -15,7 +15,7 @@ use vivace_summaries::Scope;
 use vivace_summaries::errors::{ErrorHistory, kind_id, of_service};
 use vivace_summaries::namesakes::ServiceKey;
 use vivace_summaries::plain::rfc_3339;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr};
 
 use super::kind::{Identity, identities_of, identity_of, known_in, service_of, stands_out};
 use crate::changes::error_counts::{Counted, total};

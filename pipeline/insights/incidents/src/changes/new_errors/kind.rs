@@ -10,8 +10,8 @@ use vivace_summaries::errors::{ReasonTexts, kind_id, origins, reason_conditions}
 use vivace_summaries::name::Name;
 use vivace_summaries::namesakes::ServiceKey;
 use vivace_summaries::timeline::Axis;
-use vivace_traceql::LabelKey;
-use vivace_traceql::ast::Pipeline;
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_syntax::ast::Pipeline;
 
 use crate::changes::versions::{Presence, Versions};
 

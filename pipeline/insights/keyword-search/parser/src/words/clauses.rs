@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
-use vivace_traceql::ast::FieldExpr;
+use vivace_traceql_syntax::ast::FieldExpr;
 
 use super::WordsError;
 use super::conditions::is_in_known_text;

@@ -1,7 +1,7 @@
 //! The conditions that several rules build, and the attributes in which they look.
 
 use vivace_model::conventions::spellings::{EXCEPTION_MESSAGE, EXCEPTION_TYPE, HTTP_STATUS, LOG_LEVEL, URL};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Status, Target};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Status, Target};
 
 use super::known::Names;
 

@@ -6,7 +6,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 use vivace_input::NamedTrace;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, IntrinsicType, Literal, Target};
+use vivace_traceql_syntax::ast::{
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, IntrinsicType, Literal, Target,
+};
 
 use super::Words;
 use super::comparison::Comparison;

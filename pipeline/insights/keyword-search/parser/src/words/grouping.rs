@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 use vivace_model::conventions::spellings::EXCEPTION_TYPE;
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Target};
 
 use super::known::Names;
 use super::matching::{abbreviated, attribute_like, attribute_named, describes_no_request, key, synonym};

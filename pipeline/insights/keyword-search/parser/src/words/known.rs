@@ -4,7 +4,7 @@
 use std::cell::OnceCell;
 use std::collections::HashMap;
 
-use vivace_traceql::ast::{Attribute, Literal, Target};
+use vivace_traceql_syntax::ast::{Attribute, Literal, Target};
 
 /// Longer values are left out, which bounds the work of comparing words with them.
 const VALUE_BYTES_MAX: usize = 1 << 10;

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_model::conventions::spellings::{EXCEPTION_TYPE, HTTP_STATUS, ROUTE, STATEMENTS, URL};
-use vivace_traceql::ast::{Attribute, Intrinsic, Target};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Target};
 
 use super::known::Names;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use vivace_model::schema::AttributeScope;
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, IntrinsicType, Literal, Target};
+use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Field, FieldExpr, IntrinsicType, Literal, Target};
 
 use super::known::Names;
 

@@ -1,7 +1,7 @@
 //! The value of a comparison, as people write it: `2 sec` as a duration, `ERROR` as a status, `5xx`, `GET*`.
 
 use vivace_trace::roles::Outcome;
-use vivace_traceql::ast::{
+use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, IntrinsicType, Kind, Literal, Status, Target,
 };
 

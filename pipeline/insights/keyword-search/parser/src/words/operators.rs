@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
-use vivace_traceql::ast::BinaryOp::{
+use vivace_traceql_syntax::ast::BinaryOp::{
     self, Equal, Greater, GreaterOrEqual, Less, LessOrEqual, Matches, NotEqual, NotMatches,
 };
 

@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic};
 
 use super::conditions::mentions;
 use super::grouping::{GroupBy, GroupTerm, Measure};

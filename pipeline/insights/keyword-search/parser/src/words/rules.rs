@@ -3,7 +3,9 @@
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Relative, Status};
+use vivace_traceql_syntax::ast::{
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Relative, Status,
+};
 
 use super::comparison::Comparison;
 use super::conditions::{

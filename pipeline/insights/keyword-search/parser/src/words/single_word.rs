@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use vivace_model::conventions::spellings::{BROKER, DATABASE, HOST as HOST_KEYS};
 use vivace_model::schema::AttributeScope;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Target};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Target};
 
 use super::conditions::{equals_or_mentions, exception_types, is_mentioned, mentions};
 use super::known::{Names, Value};

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 use vivace_input::read_duration;
-use vivace_traceql::ast::Literal;
+use vivace_traceql_syntax::ast::Literal;
 
 /// A string in any kind of quotes. Word processors and chats replace them, and not always in pairs.
 pub(crate) const PHRASE: &str = concat!(

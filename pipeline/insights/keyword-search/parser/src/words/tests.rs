@@ -5,7 +5,7 @@ mod groups;
 mod time_ranges;
 mod values;
 
-use vivace_traceql::ast::{Attribute, FieldExpr, Literal, Pipeline, Query};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Literal, Pipeline, Query};
 
 use super::{HeldValue, KnownNames, Lookup, Words, WordsError};
 use crate::Typed;
@@ -113,7 +113,11 @@ impl Shop {
 /// The conditions, with `SERVICE` and `CODE` for long names, and `TEXT(x)` for the search of a string.
 fn shortened(words: &Words) -> String {
     let query = words.to_string();
-    assert_eq!(vivace_traceql::parse(&query).map(|query| flat(&query)), Ok(flat(&tree(words))), "{query}");
+    assert_eq!(
+        vivace_traceql_syntax::parse(&query).map(|query| flat(&query)),
+        Ok(flat(&tree(words))),
+        "{query}"
+    );
 
     let text = r#"\(?name =~ "\(\?is\)\.\*([^"]*)\.\*" \|\| statusMessage =~ "[^"]*" \|\| event.exception.type =~ "[^"]*"\)"#;
     let conditions = query.strip_prefix("{ ").unwrap().trim_end_matches('}').trim_end();
@@ -335,7 +339,7 @@ fn other_negated_terms_exclude_what_they_would_find() {
 
             assert_eq!(flat(&excluded.into()), found, "{not}{term}");
             assert_eq!(words.only_service(), Some("cart"), "{not}{term}");
-            assert!(vivace_traceql::parse(&words.to_string()).is_ok(), "{words}");
+            assert!(vivace_traceql_syntax::parse(&words.to_string()).is_ok(), "{words}");
         }
     }
 }
@@ -541,7 +545,7 @@ fn any_characters_stay_text() {
             for third in pieces {
                 let text = format!("a{first}{second}{third}a");
                 let (words, _) = shop.read(&text);
-                assert!(vivace_traceql::parse(&words.to_string()).is_ok(), "{text:?} is {words}");
+                assert!(vivace_traceql_syntax::parse(&words.to_string()).is_ok(), "{text:?} is {words}");
             }
         }
     }

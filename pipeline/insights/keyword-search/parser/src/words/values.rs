@@ -1,6 +1,6 @@
 //! Words that are values of attributes, as in `acme` and `customer acme`.
 
-use vivace_traceql::ast::{Attribute, Field, FieldExpr};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr};
 
 use super::conditions::{is_in_known_text, is_mentioned, mentions};
 use super::known::{HeldValue, Names};

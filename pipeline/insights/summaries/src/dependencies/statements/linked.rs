@@ -10,7 +10,7 @@ use vivace_proto::otlp::trace::Span;
 use vivace_query::{Sample, Stats};
 use vivace_trace::roles::{self, Call, Outcome, without_ids};
 use vivace_trace::shared_ids::id_number;
-use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation, SpansetOp};
+use vivace_traceql_syntax::ast::{Attribute, Field, Intrinsic, Pipeline, Relation, SpansetOp};
 
 use super::{Row, SharedEnds};
 use crate::Scope;

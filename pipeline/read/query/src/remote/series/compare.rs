@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_proto::internal::label_value::Value;
-use vivace_traceql::ast::{Attribute, Target};
+use vivace_traceql_syntax::ast::{Attribute, Target};
 
 use super::labels::{META_TYPE, RESERVED_PREFIX, is_nil};
 use super::response::{SeriesMap, TempoSeries, is_same_count, total};

@@ -4,7 +4,7 @@
 use vivace_api::KeyValue;
 use vivace_proto::internal::Label;
 use vivace_proto::internal::label_value::Value;
-use vivace_traceql::ast::Attribute;
+use vivace_traceql_syntax::ast::Attribute;
 
 use super::subquery::Subquery;
 use crate::remote::error::RemoteError;

@@ -3,7 +3,7 @@
 
 use vivace_model::Weight;
 use vivace_proto::internal::{FoundSeries, PartialSeries, Weighting};
-use vivace_traceql::ast::MetricsFunction;
+use vivace_traceql_syntax::ast::MetricsFunction;
 
 use super::response::{COUNT_TOLERANCE, SeriesMap, TempoSeries};
 use super::subquery::Subquery;

@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use vivace_model::time_units::{MILLISECOND, SECOND};
-use vivace_traceql::Grid;
-use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline, Target};
+use vivace_traceql_evaluation::Grid;
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline, Target};
 
 use crate::remote::call::Call;
 use crate::remote::dialect::Dialect;

@@ -2,7 +2,7 @@
 
 use vivace_model::time_units::HOUR;
 use vivace_model::{TenantId, UnixNanos};
-use vivace_traceql::{Extent, LargeTraces, OrdinaryTraces};
+use vivace_traceql_results::{Extent, LargeTraces, OrdinaryTraces};
 
 use super::*;
 use crate::request::SeriesQuery;
@@ -183,7 +183,7 @@ fn an_estimate_warns_of_large_traces_that_matter_and_of_which_it_may_have_none()
     assert_eq!([1.0, 100.0, 1000.0].map(|traces| warns(&query, traces, 0.0)), [false, true, false]);
     assert_eq!([40_000.0, 4e6].map(|spans| warns(&query, 0.0, spans)), [false, true]);
 
-    let mask = vivace_traceql::VisibleSpans::parse("{ name = `root` }").unwrap();
+    let mask = vivace_traceql_evaluation::VisibleSpans::parse("{ name = `root` }").unwrap();
     query.search.caller = Caller::new(vec![TenantId::default()], Some(mask.into()));
     assert!(warns(&query, 100.0, 4e6));
 }

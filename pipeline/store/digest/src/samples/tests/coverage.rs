@@ -12,11 +12,10 @@ use vivace_proto::internal::{Search, SeriesKind};
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_testkit::numbered_span;
-use vivace_traceql::ast::Body;
-use vivace_traceql::{
-    Collector, FinishOptions, Finished, Grid, Omissions, ScanPlan, SeriesMerger, Spans, TraceContext,
-    TraceWeights, parse,
-};
+use vivace_traceql_evaluation::{Grid, ScanPlan, Spans, TraceContext};
+use vivace_traceql_results::{Collector, FinishOptions, Finished, Omissions, SeriesMerger, TraceWeights};
+use vivace_traceql_syntax::ast::Body;
+use vivace_traceql_syntax::parse;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::shop::{BEGIN, MILLISECOND, Shop, Trace, trace_id};

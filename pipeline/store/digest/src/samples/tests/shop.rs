@@ -17,7 +17,8 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, 
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, numbers};
 use vivace_testkit::{numbered_span, of_service};
-use vivace_traceql::{TraceContext, TraceWeights};
+use vivace_traceql_evaluation::TraceContext;
+use vivace_traceql_results::TraceWeights;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::build::open_section;

@@ -1,7 +1,7 @@
 //! The cells, exemplars and durations of a page. Each conversion from a stored form returns none if that is invalid.
 
 use prost::Message;
-use vivace_traceql::rollup::{Cell, Durations, Rollup, TupleExemplar, Tuples};
+use vivace_traceql_results::rollup::{Cell, Durations, Rollup, TupleExemplar, Tuples};
 
 /// The bytes of a trace id and a span id.
 const EXEMPLAR_ID_BYTES: usize = 16 + 8;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use vivace_proto::internal::LabelValue;
-use vivace_traceql::LabelKey;
-use vivace_traceql::rollup::{Column, TupleValue, Tuples};
+use vivace_traceql_evaluation::LabelKey;
+use vivace_traceql_results::rollup::{Column, TupleValue, Tuples};
 
 #[derive(Message)]
 pub(super) struct StoredTuples {

@@ -21,7 +21,8 @@ use vivace_proto::internal::{Search, SeriesKind};
 use vivace_proto::otlp::trace::Span;
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::{numbered_span, traces_data};
-use vivace_traceql::{Grid, GroupLimit, ScanPlan};
+use vivace_traceql_evaluation::{Grid, ScanPlan};
+use vivace_traceql_results::GroupLimit;
 
 use crate::{
     Coverage, Dependencies, Input, Metrics, Reading, RollupFile, RollupFolder, Times, UsableFile, Window,

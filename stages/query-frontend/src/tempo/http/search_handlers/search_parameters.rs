@@ -11,16 +11,13 @@ use vivace_endpoint::request::time_range::OptionalRange;
 use vivace_endpoint::request::typed::ParameterSet;
 use vivace_input::{SimpleSearch, SimpleSearchError};
 use vivace_query::{QueryError, compute_over};
-use vivace_traceql::ast::SpansetOp;
-use vivace_traceql::{compile_bytes, parse};
+use vivace_traceql_syntax::{compile_bytes, parse};
 
 use crate::tempo::http::logfmt;
 use crate::tempo::legacy_search::search_of_tags;
 
 /// Parameters of Tempo that have no effect here.
 const WITHOUT_EFFECT: [&str; 2] = ["mode", "skip_ast_transformations"];
-/// Parameters that were attributes to search for in earlier releases.
-const ALSO_TAGS: [&str; 3] = ["service", "operation", "errors"];
 
 parameters! {
     pub(in crate::tempo::http) struct SearchParameters {
@@ -64,7 +61,7 @@ parameters! {
 }
 
 impl SearchParameters {
-    /// The names of all known parameters. Old clients send attributes as further ones.
+    /// The names of all known parameters. Clients of Tempo's first API send attributes as further ones.
     pub(super) fn known() -> Vec<&'static str> {
         Self::declared().iter().map(|parameter| parameter.name).chain(WITHOUT_EFFECT).collect()
     }
@@ -80,8 +77,7 @@ impl SearchParameters {
         given.filter(|_| self.query.is_some()).map(|bound| bound.name).collect()
     }
 
-    /// The query of the search. If unknown parameters are attributes, it finds the spans of both meanings of
-    /// [`ALSO_TAGS`].
+    /// The query of the search.
     pub(super) async fn traceql(&self, all: &Params) -> Result<String, QueryError> {
         let least = self.min_duration.duration()?;
         let most = self.max_duration.duration()?;
@@ -91,26 +87,18 @@ impl SearchParameters {
             (None, _) => {}
         }
 
-        let mut known = Self::known();
-        let tags = self.attributes(all, &known)?;
-        known.retain(|name| !ALSO_TAGS.contains(name));
-        let earlier_tags = self.attributes(all, &known)?;
-
-        let current = || search_of_tags(&tags, least, most, &self.simple_search()?.conditions());
-        if tags == earlier_tags {
-            return Ok(current()?.to_string());
-        }
-        let earlier = search_of_tags(&earlier_tags, least, most, &[])?;
-        Ok(if self.errors.is_err() { earlier } else { current()?.join(SpansetOp::Or, &earlier) }.to_string())
+        let tags = self.attributes(all)?;
+        Ok(search_of_tags(&tags, least, most, &self.simple_search()?.conditions())?.to_string())
     }
 
     /// The attributes that a search without `q` asks for.
-    fn attributes(&self, all: &Params, known: &[&str]) -> Result<BTreeMap<String, String>, QueryError> {
+    fn attributes(&self, all: &Params) -> Result<BTreeMap<String, String>, QueryError> {
         if let Some(tags) = &self.tags {
             return logfmt::parse(tags).map_err(|error| QueryError::Invalid(format!("tags: {error}")));
         }
 
-        let others = all.others(known).filter(|_| self.others_are_tags());
+        let known = Self::known();
+        let others = all.others(&known).filter(|_| self.others_are_tags());
         Ok(others.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
     }
 

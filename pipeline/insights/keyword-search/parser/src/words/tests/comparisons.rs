@@ -1,6 +1,6 @@
 //! `name operator value`, in a search and in the correction of invalid TraceQL.
 
-use vivace_traceql::ast::Attribute;
+use vivace_traceql_syntax::ast::Attribute;
 
 use super::{ATTRIBUTES, Shop};
 use crate::KnownNames;

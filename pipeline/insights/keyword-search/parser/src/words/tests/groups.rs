@@ -1,6 +1,6 @@
 //! Words that ask for groups.
 
-use vivace_traceql::ast::Attribute;
+use vivace_traceql_syntax::ast::Attribute;
 
 use super::{ATTRIBUTES, Shop, shortened};
 use crate::Measure::{Cost, Count, ErrorRate, Errors, Max, Mean, P50, P90, P95, P99, Sum, TotalTime};
