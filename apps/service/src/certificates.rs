@@ -1,38 +1,32 @@
 //! Makes and examines certificates: a private CA, the server certificates that it signs, and a team's own.
+//! rcgen makes them. OpenSSL examines them, because rcgen verifies nothing.
 //! Does not own: their files, and when they are replaced (`private_ca`, `setup`).
 
 use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use openssl::asn1::Asn1Time;
-use openssl::bn::{BigNum, MsbOption};
-use openssl::ec::{EcGroup, EcKey};
-use openssl::hash::MessageDigest;
 use openssl::nid::Nid;
-use openssl::pkey::{PKey, Private};
 use openssl::stack::Stack;
-use openssl::x509::extension::{
-    AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName,
-    SubjectKeyIdentifier,
-};
 use openssl::x509::store::X509StoreBuilder;
-use openssl::x509::{
-    GeneralNameRef, X509, X509Builder, X509ExtendedKeyUsage, X509Name, X509NameRef, X509StoreContext,
-    X509VerifyResult,
+use openssl::x509::{GeneralNameRef, X509, X509ExtendedKeyUsage, X509StoreContext, X509VerifyResult};
+use rcgen::{
+    BasicConstraints, Certificate, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyIdMethod, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256,
+    PublicKeyData, date_time_ymd,
 };
 use vivace_model::{Clock, SystemClock};
 
-use crate::name_constraints;
-
 const CA_TITLE: &str = "Vivace CA";
 const SERVER_TITLE: &str = "Vivace server";
-const CA_DAYS: u32 = 20 * 365;
+const CA_LIFETIME: Duration = Duration::from_hours(20 * 365 * 24);
 /// Apple's systems refuse a server certificate that is valid for more than 825 days.
-const SERVER_DAYS: u32 = 820;
+const SERVER_LIFETIME: Duration = Duration::from_hours(820 * 24);
 /// Certificates begin this much earlier, for clients whose clock is behind.
-const BACKDATE_SECONDS: u64 = 24 * 60 * 60;
+const BACKDATE: Duration = Duration::from_hours(24);
 /// Part of every certificate. So a CA always constrains both names and addresses.
 pub(crate) const LOCAL_HOSTS: [&str; 2] = ["localhost", "127.0.0.1"];
 
@@ -109,7 +103,7 @@ impl Chain {
 
     /// Fails if clients would refuse it now, whichever CAs they trust.
     pub(crate) fn require_usable(&self) -> Result<()> {
-        let now = Asn1Time::from_unix(seconds_now().try_into()?)?;
+        let now = Asn1Time::days_from_now(0)?;
         let server = self.first();
         ensure!(server.not_after() > now, "it expired on {}", server.not_after());
         ensure!(server.not_before() <= now, "it is not valid before {}", server.not_before());
@@ -149,67 +143,54 @@ impl KeyPair {
 
     /// A CA that can vouch only for these hosts.
     pub(crate) fn new_ca(hosts: &[String]) -> Result<Self> {
-        Self::ca(&*unique_name(CA_TITLE)?, &new_key()?, hosts)
+        let key = new_key()?;
+        Self::of(&ca_parameters(&unique_name(CA_TITLE), hosts)?.self_signed(&key)?, &key)
     }
 
     /// This CA, for other hosts. Name and key stay, so the old and the new file accept the same server certificates, as
     /// far as both permit their hosts.
     pub(crate) fn reissue_ca(&self, hosts: &[String]) -> Result<Self> {
-        Self::ca(self.chain.first().subject_name(), &self.private_key()?, hosts)
-    }
-
-    fn ca(name: &X509NameRef, key: &PKey<Private>, hosts: &[String]) -> Result<Self> {
-        let mut builder = begin(name, key, CA_DAYS)?;
-        builder.set_issuer_name(name)?;
-
-        for extension in [
-            BasicConstraints::new().critical().ca().pathlen(0).build()?,
-            KeyUsage::new().critical().key_cert_sign().build()?,
-            // Name constraints would not prevent signatures of code or mail.
-            ExtendedKeyUsage::new().server_auth().build()?,
-            name_constraints::extension(&with_local_hosts(hosts))?,
-        ] {
-            builder.append_extension(extension)?;
-        }
-        Self::signed(builder, key, key)
+        let key = self.private_key()?;
+        Self::of(&self.own_parameters(hosts)?.self_signed(&key)?, &key)
     }
 
     /// A server certificate for host names and IP addresses, signed by this CA.
     pub(crate) fn issue(&self, hosts: &[String]) -> Result<Self> {
-        let ca = self.chain.first();
+        let mut server = parameters(&unique_name(SERVER_TITLE), SERVER_LIFETIME);
+        server.subject_alt_names = CertificateParams::new(with_local_hosts(hosts))?.subject_alt_names;
+        server.is_ca = IsCa::ExplicitNoCa;
+        server.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        server.use_authority_key_identifier_extension = true;
+
+        let issuer = Issuer::new(self.own_parameters(hosts)?, self.private_key()?);
         let key = new_key()?;
-        let mut builder = begin(&*unique_name(SERVER_TITLE)?, &key, SERVER_DAYS)?;
-        builder.set_issuer_name(ca.subject_name())?;
-
-        let mut names = SubjectAlternativeName::new();
-        for host in with_local_hosts(hosts) {
-            match host.parse::<IpAddr>() {
-                Ok(_) => names.ip(&host),
-                Err(_) => names.dns(&host),
-            };
-        }
-
-        let context = builder.x509v3_context(Some(ca), None);
-        for extension in [
-            names.build(&context)?,
-            AuthorityKeyIdentifier::new().keyid(true).build(&context)?,
-            KeyUsage::new().critical().digital_signature().build()?,
-            ExtendedKeyUsage::new().server_auth().build()?,
-        ] {
-            builder.append_extension(extension)?;
-        }
-        Self::signed(builder, &key, &self.private_key()?)
+        Self::of(&server.signed_by(&key, &issuer)?, &key)
     }
 
-    fn private_key(&self) -> Result<PKey<Private>> {
-        let key = PKey::private_key_from_pem(&self.key)?;
-        ensure!(self.chain.first().public_key()?.public_eq(&key), "the key belongs to another certificate");
+    /// The parameters of a CA with this one's name and key identifier, by which clients find it. rcgen can read them
+    /// only with the feature `x509-parser`, which would add a third parser of certificates to the build.
+    fn own_parameters(&self, hosts: &[String]) -> Result<CertificateParams> {
+        let ca = self.chain.first();
+        let name = match ca.subject_name().entries().collect::<Vec<_>>()[..] {
+            [entry] if entry.object().nid() == Nid::COMMONNAME => entry.data().to_string()?,
+            _ => bail!("`setup` has not made this CA: its subject is not a common name alone"),
+        };
+        let key_id = ca.subject_key_id().context("`setup` has not made this CA: it has no key identifier")?;
+
+        let mut parameters = ca_parameters(&name, hosts)?;
+        parameters.key_identifier_method = KeyIdMethod::PreSpecified(key_id.as_slice().to_vec());
+        Ok(parameters)
+    }
+
+    fn private_key(&self) -> Result<rcgen::KeyPair> {
+        let key = rcgen::KeyPair::from_pem(str::from_utf8(&self.key)?)?;
+        let public_key = self.chain.first().public_key()?.public_key_to_der()?;
+        ensure!(key.subject_public_key_info() == public_key, "the key belongs to another certificate");
         Ok(key)
     }
 
-    fn signed(mut builder: X509Builder, key: &PKey<Private>, issuer: &PKey<Private>) -> Result<Self> {
-        builder.sign(issuer, MessageDigest::sha256())?;
-        Ok(Self { chain: Chain::parse(builder.build().to_pem()?)?, key: key.private_key_to_pem_pkcs8()? })
+    fn of(certificate: &Certificate, key: &rcgen::KeyPair) -> Result<Self> {
+        Ok(Self { chain: Chain::parse(certificate.pem().into())?, key: key.serialize_pem().into() })
     }
 }
 
@@ -235,43 +216,71 @@ fn with_local_hosts(hosts: &[String]) -> Vec<String> {
     all
 }
 
-fn new_key() -> Result<PKey<Private>> {
-    Ok(PKey::from_ec_key(EcKey::generate(&*EcGroup::from_curve_name(Nid::X9_62_PRIME256V1)?)?)?)
-}
-
-fn random_number() -> Result<BigNum> {
-    let mut number = BigNum::new()?;
-    number.rand(95, MsbOption::ONE, false)?;
-    Ok(number)
+fn new_key() -> Result<rcgen::KeyPair> {
+    Ok(rcgen::KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }
 
 /// It is unique, so that a client can trust the CAs of several servers.
-fn unique_name(title: &str) -> Result<X509Name> {
-    let mut name = X509Name::builder()?;
-    name.append_entry_by_nid(Nid::COMMONNAME, &format!("{title} {}", random_number()?.to_hex_str()?))?;
-    Ok(name.build())
+fn unique_name(title: &str) -> String {
+    format!("{title} {:016X}", rand::random::<u64>())
 }
 
-fn seconds_now() -> u64 {
-    SystemClock.now().as_millis() / 1000
+/// What the certificates of the CA and of the server have in common.
+fn parameters(name: &str, lifetime: Duration) -> CertificateParams {
+    let now = date_time_ymd(1970, 1, 1) + Duration::from_millis(SystemClock.now().as_millis());
+
+    let mut parameters = CertificateParams::default();
+    parameters.distinguished_name.push(DnType::CommonName, name);
+    // rcgen would derive it from the key, and Firefox refuses a reissued CA with the serial number of the first.
+    parameters.serial_number = Some(rand::random::<[u8; 12]>().to_vec().into());
+    parameters.not_before = now - BACKDATE;
+    parameters.not_after = now + lifetime;
+    // This limits the CA, too: name constraints would not prevent signatures of code or mail.
+    parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    parameters
 }
 
-fn begin(name: &X509NameRef, key: &PKey<Private>, days: u32) -> Result<X509Builder> {
-    let start = seconds_now().saturating_sub(BACKDATE_SECONDS);
+fn ca_parameters(name: &str, hosts: &[String]) -> Result<CertificateParams> {
+    let mut ca = parameters(name, CA_LIFETIME);
+    ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    ca.name_constraints = Some(name_constraints(&with_local_hosts(hosts))?);
+    Ok(ca)
+}
 
-    let mut builder = X509::builder()?;
-    builder.set_version(2)?;
-    builder.set_serial_number(&*random_number()?.to_asn1_integer()?)?;
-    builder.set_subject_name(name)?;
-    builder.set_pubkey(key)?;
-    builder.set_not_before(&*Asn1Time::from_unix(start.try_into()?)?)?;
-    builder.set_not_after(&*Asn1Time::days_from_now(days)?)?;
-    builder.append_extension(SubjectKeyIdentifier::new().build(&builder.x509v3_context(None, None))?)?;
-    Ok(builder)
+/// Permits only these hosts (RFC 5280, 4.2.1.10).
+/// A host that has another one below it keeps all its subdomains, because an exclusion wins over a permission.
+fn name_constraints(hosts: &[String]) -> Result<NameConstraints> {
+    let mut permitted_subtrees = Vec::new();
+    let mut excluded_subtrees = Vec::new();
+
+    for host in hosts {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            let all_bits = if address.is_ipv4() { 32 } else { 128 };
+            permitted_subtrees
+                .push(GeneralSubtree::IpAddress(CidrSubnet::from_addr_prefix(address, all_bits)));
+            continue;
+        }
+        ensure!(host.is_ascii(), "the host name {host} is not ASCII");
+        permitted_subtrees.push(GeneralSubtree::DnsName(host.clone()));
+
+        // A name permits all names below it. For a machine called `dev`, that would be a top-level domain.
+        let subdomains = format!(".{host}");
+        if !hosts.iter().any(|other| other.ends_with(&subdomains)) {
+            excluded_subtrees.push(GeneralSubtree::DnsName(subdomains));
+        }
+    }
+    Ok(NameConstraints { permitted_subtrees, excluded_subtrees })
 }
 
 #[cfg(test)]
 mod tests {
+    use openssl::ec::{EcGroup, EcKey};
+    use openssl::hash::MessageDigest;
+    use openssl::pkey::PKey;
+    use openssl::x509::X509Name;
+    use openssl::x509::extension::{self, SubjectKeyIdentifier};
+
     use super::*;
 
     fn hosts(list: &str) -> Vec<String> {
@@ -338,27 +347,73 @@ mod tests {
         assert!(!old.chain.accepts(&new.issue(&hosts("a.test b.test")).unwrap().chain).unwrap());
     }
 
+    /// A CA as OpenSSL encodes it, like those that releases up to 0.7 stored: its key identifier is a SHA-1.
+    fn stored_ca(subject: &[(&str, &str)]) -> KeyPair {
+        let curve = EcGroup::from_curve_name(Nid::X9_62_PRIME256V1).unwrap();
+        let key = PKey::from_ec_key(EcKey::generate(&curve).unwrap()).unwrap();
+        let mut name = X509Name::builder().unwrap();
+        for (field, value) in subject {
+            name.append_entry_by_text(field, value).unwrap();
+        }
+        let name = name.build();
+
+        let mut ca = X509::builder().unwrap();
+        ca.set_version(2).unwrap();
+        ca.set_subject_name(&name).unwrap();
+        ca.set_issuer_name(&name).unwrap();
+        ca.set_pubkey(&key).unwrap();
+        ca.set_not_before(&Asn1Time::from_unix(0).unwrap()).unwrap();
+        ca.set_not_after(&Asn1Time::days_from_now(1).unwrap()).unwrap();
+        let key_id = SubjectKeyIdentifier::new().build(&ca.x509v3_context(None, None)).unwrap();
+        ca.append_extension(key_id).unwrap();
+        ca.append_extension(extension::BasicConstraints::new().critical().ca().build().unwrap()).unwrap();
+        ca.sign(&key, MessageDigest::sha256()).unwrap();
+
+        let chain = Chain::parse(ca.build().to_pem().unwrap()).unwrap();
+        KeyPair { chain, key: key.private_key_to_pem_pkcs8().unwrap() }
+    }
+
+    #[test]
+    fn a_stored_ca_signs_and_is_reissued() {
+        let stored = stored_ca(&[("CN", "Vivace CA 1")]);
+        let reissued = stored.reissue_ca(&hosts("a.test")).unwrap();
+
+        for signer in [&stored, &reissued] {
+            let server = signer.issue(&hosts("a.test")).unwrap().chain;
+            assert!(stored.chain.accepts(&server).unwrap() && reissued.chain.accepts(&server).unwrap());
+
+            // Go and rustls compare names byte by byte.
+            let issuer = server.first().issuer_name().to_der().unwrap();
+            assert_eq!(issuer, stored.chain.first().subject_name().to_der().unwrap());
+        }
+    }
+
+    #[test]
+    fn a_foreign_ca_or_key_signs_nothing() {
+        let foreign = stored_ca(&[("O", "Shop"), ("CN", "Root")]);
+        let with_other_key = KeyPair { key: foreign.key.clone(), ..KeyPair::new_ca(&[]).unwrap() };
+
+        for (ca, expected) in [(foreign, "has not made this CA"), (with_other_key, "another certificate")] {
+            let error = ca.issue(&[]).map(drop).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
     #[test]
     fn a_certificate_is_usable_only_between_its_dates() {
-        let problem = |first_day: i64, last_day: i64| {
-            let day = |days: i64| {
-                Asn1Time::from_unix(i64::try_from(seconds_now()).unwrap() + days * 86_400).unwrap()
-            };
+        let problem = |first_year: i32, last_year: i32| {
+            let mut own = CertificateParams::default();
+            own.not_before = date_time_ymd(first_year, 1, 1);
+            own.not_after = date_time_ymd(last_year, 1, 1);
+
             let key = new_key().unwrap();
-            let name = unique_name("own").unwrap();
-
-            let mut builder = begin(&name, &key, 1).unwrap();
-            builder.set_issuer_name(&name).unwrap();
-            builder.set_not_before(&day(first_day)).unwrap();
-            builder.set_not_after(&day(last_day)).unwrap();
-
-            let chain = KeyPair::signed(builder, &key, &key).unwrap().chain;
+            let chain = KeyPair::of(&own.self_signed(&key).unwrap(), &key).unwrap().chain;
             assert!(!chain.is_of_private_ca());
             chain.require_usable().err().map(|error| error.to_string()).unwrap_or_default()
         };
 
-        assert_eq!(problem(-1, 1), "");
-        assert!(problem(-2, -1).starts_with("it expired on"));
-        assert!(problem(1, 2).starts_with("it is not valid before"));
+        assert_eq!(problem(2000, 3000), "");
+        assert!(problem(2000, 2001).starts_with("it expired on"));
+        assert!(problem(2999, 3000).starts_with("it is not valid before"));
     }
 }

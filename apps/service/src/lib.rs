@@ -9,10 +9,10 @@ mod certificates;
 mod change;
 mod check;
 mod environment_file;
+mod execute;
 mod health;
 mod logins;
 mod loss;
-mod name_constraints;
 mod private_ca;
 mod set;
 mod settings;
@@ -30,10 +30,10 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use clap::Subcommand;
 
-use self::certificates::{Chain, LOCAL_HOSTS};
 pub use self::health::{check_health, reachable};
 pub use self::logins::{AccessCommand, run_access};
 pub use self::settings::{DeletionRules, ServiceSettings, SettingsReader, Variables};
+pub use self::setup::public_host;
 use self::unit::{FOLDER, SETTINGS_FILE, Unit};
 pub use self::variable_names::SettingNames;
 
@@ -87,17 +87,6 @@ pub async fn run(command: ServiceCommand, reader: &'static dyn SettingsReader) -
         }
         ServiceCommand::Backup(arguments) => backup_timer::run(&unit, &arguments),
         ServiceCommand::Check => check::run(&unit).map(|()| ExitCode::SUCCESS),
-        ServiceCommand::Run { command } => Err(unit.execute(&command)?),
+        ServiceCommand::Run { command } => Err(execute::run(&unit, &command)?),
     }
-}
-
-/// The first public host of the certificate that `setup` has installed, as in a URL.
-///
-/// # Errors
-/// If that certificate cannot be read.
-pub fn public_host(certificate_file: Option<&Path>) -> Result<Option<String>> {
-    let hosts =
-        setup::installed_certificate(certificate_file)?.as_ref().map(Chain::hosts).unwrap_or_default();
-    let host = hosts.into_iter().find(|host| !host.contains('*') && !LOCAL_HOSTS.contains(&host.as_str()));
-    Ok(host.map(|host| if host.contains(':') { format!("[{host}]") } else { host }))
 }

@@ -81,7 +81,7 @@ pub(crate) fn forget_previous(served: &Chain) -> Result<()> {
     }
 }
 
-/// What to do if the CA can vouch for other hosts than the server's. One of release 0.4 has no name constraints.
+/// What to do if the CA can vouch for other hosts than the server's. A stored CA may lack name constraints.
 pub(crate) fn warning(served: Option<&Chain>) -> Result<Option<String>> {
     let Some(ca) = Chain::read_if_exists(Path::new(CA))? else { return Ok(None) };
     let open_domains = ca.open_domains()?;
