@@ -13,8 +13,8 @@ FROM docker.io/library/rust:1.100.1-bookworm AS compiled
 COPY --from=node /usr/local /usr/local
 WORKDIR /source
 COPY . .
-RUN scripts/setup.sh && cargo build --profile dist --locked --package vivace --features own-openssl \
-    && scripts/image-files.sh target/dist/vivace /image
+RUN scripts/setup.sh && cargo build --release --locked --package vivace --features own-openssl \
+    && scripts/image-files.sh target/release/vivace /image
 
 FROM scratch AS packed
 COPY target/image /image

@@ -74,8 +74,8 @@ pictures: setup ## take the pictures of the guides again
 
 image: setup ## the container image vivace:VERSION, made by podman, and its tests
 	scripts/chart-tools.sh
-	cargo build --profile dist --locked --package vivace
-	scripts/image.sh $${CARGO_TARGET_DIR:-target}/dist/vivace
+	cargo build --release --locked --package vivace
+	scripts/image.sh $${CARGO_TARGET_DIR:-target}/release/vivace
 	.tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests/test_image.py
 
 package: setup ## archives and Debian packages for any Linux in target/packages; ARCHITECTURES=amd64 for one of the two
@@ -95,57 +95,57 @@ simulate: setup ## many seeds of the simulation, SEEDS=5000 by default
 	SEEDS=$${SEEDS:-5000} cargo test --workspace --test simulation -- --nocapture what_was
 
 fairness: setup ## what a tenant notices of one that sends and asks without pause, some minutes: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench fairness
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench fairness
 
 bench: setup ## what a whole server costs, from OTLP to blocks and lookups: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench whole
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench whole
 
 bench-stack: setup ## ingest and queries with the stages apart, on Kafka and a delayed S3: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	cargo build --release --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
-	target/dist/vivace-bench stack $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/dist/vivace $(OPTIONS)
+	target/release/vivace-bench stack $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/release/vivace $(OPTIONS)
 
 bench-company: setup ## what the spans of 300 services cost to store and to look at: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	cargo build --release --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
-	target/dist/vivace-bench company $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/dist/vivace $(OPTIONS)
+	target/release/vivace-bench company $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/release/vivace $(OPTIONS)
 
 bench-month: setup ## first answers over a whole day and a month, and what digests cost; it keeps about 15 GB: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	cargo build --release --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
-	target/dist/vivace-bench month $(if $(BASELINE),--baseline $(BASELINE)) $(OPTIONS)
+	target/release/vivace-bench month $(if $(BASELINE),--baseline $(BASELINE)) $(OPTIONS)
 
 bench-watch: setup ## what watching for incidents costs, about 16 minutes
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench watch
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench watch
 
 bench-tenants: setup ## what watching 200 small tenants costs, about 50 minutes: bench/reports/components.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench watch-tenants $(OPTIONS)
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench watch-tenants $(OPTIONS)
 
 bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench search
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench search
 
 bench-beside: setup ## Vivace beside those of Tempo 3, VictoriaTraces and Jaeger 2 that are on the PATH: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench beside $(OPTIONS)
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench beside $(OPTIONS)
 
 bench-formats: setup ## what a server costs for the same spans in OTLP and in each format of Zipkin and Jaeger: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench formats $(OPTIONS)
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench formats $(OPTIONS)
 
 bench-codecs: setup ## what our Parquet encoders and decoders save against the library's: bench/reports/components.md
-	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
-	target/dist/vivace-bench merge --blocks 1 --rounds 1 >/dev/null
-	target/dist/vivace-bench codecs target/bench-merge/in/000000
+	cargo build --release --locked --package vivace --package vivace-bench --bins
+	target/release/vivace-bench merge --blocks 1 --rounds 1 >/dev/null
+	target/release/vivace-bench codecs target/bench-merge/in/000000
 
 bench-merge: setup ## what merging blocks costs
-	cargo build --profile dist --locked --package vivace-bench --bins
-	target/dist/vivace-bench merge $(OPTIONS)
+	cargo build --release --locked --package vivace-bench --bins
+	target/release/vivace-bench merge $(OPTIONS)
 
 bench-web: setup ## what opening traces of up to a million spans costs: docs/reference/performance.md
-	cargo build --profile dist --locked --package vivace
-	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/dist/vivace" scripts/web.sh bench
+	cargo build --release --locked --package vivace
+	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/release/vivace" scripts/web.sh bench

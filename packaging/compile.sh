@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Compiles a binary that runs on any Linux with glibc, and prints its path. OpenSSL and zlib are part of it. The compilers
 # for C are conda-forge's, which bring an old glibc along.
-# Usage: [PROFILE=dist] packaging/compile.sh amd64|arm64
+# Usage: [PROFILE=release] packaging/compile.sh amd64|arm64
 set -euo pipefail
 cd "$(dirname "$0")/.."
 architecture="${1:-}"
-profile="${PROFILE:-dist}"
+profile="${PROFILE:-release}"
 source packaging/architecture.sh
 
 scripts/conda-packages.sh "$tools" "gxx_impl_$platform=15.2.0" "sysroot_$platform=$glibc"

@@ -9,9 +9,9 @@ scripts/setup.sh
 scripts/service-tools.sh
 cargo build --workspace --bins --tests
 if [ -z "${VIVACE_TEST_BINARY:-}" ]; then
-    cargo build --profile dist --locked --package vivace
+    cargo build --release --locked --package vivace
     # The stages run in folders of their own.
-    VIVACE_TEST_BINARY="$(realpath "${CARGO_TARGET_DIR:-target}/dist/vivace")"
+    VIVACE_TEST_BINARY="$(realpath "${CARGO_TARGET_DIR:-target}/release/vivace")"
 fi
 export VIVACE_TEST_BINARY
 VIVACE_LIMITS="${VIVACE_LIMITS:-long}" VIVACE_LIMITS_PAGES="$PWD/bench/reports" \

@@ -14,8 +14,4 @@ if [ ! -e "$target/debug/vivace" ]; then
 fi
 scripts/setup.sh
 scripts/build.sh
-
-# The build is optimised, but Cargo names its folder `debug`. People's scripts have this path.
-mkdir -p "$target/release"
-ln -f "$target/debug/vivace" "$target/release/vivace"
-exec "$target/release/vivace" "$@"
+exec "$target/debug/vivace" "$@"

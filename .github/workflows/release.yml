@@ -68,7 +68,7 @@ jobs:
       - run: make test-package
       - name: The image, of the same binary
         run: |
-          scripts/image.sh target/*-linux-gnu/dist/vivace
+          scripts/image.sh target/*-linux-gnu/release/vivace
           .tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests/test_image.py
           mkdir target/images
           podman save --format docker-archive --output "target/images/$ARCHITECTURES.tar" "vivace:$(scripts/version.sh)"
@@ -92,7 +92,7 @@ jobs:
           node-version: 26 # for the web page
       - run: brew install cmake pkgconf openssl@3
       - run: scripts/run.sh --version
-      - run: scripts/try-binary.sh target/release/vivace
+      - run: scripts/try-binary.sh target/debug/vivace
 
   publish:
     needs: build

@@ -47,7 +47,7 @@ const AGES: [(&str, u64); 2] = [("newest", 0), ("an hour back", 3600)];
 #[derive(Args, Debug)]
 pub struct Beside {
     /// The binary of Vivace.
-    #[arg(long, default_value = "target/dist/vivace")]
+    #[arg(long, default_value = "target/release/vivace")]
     binary: PathBuf,
     /// The binary of Tempo 3; by default `tempo` on the PATH.
     #[arg(long)]

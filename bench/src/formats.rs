@@ -73,7 +73,7 @@ const FORMATS: [Format; 11] = [
 #[derive(Args, Debug)]
 pub struct Formats {
     /// The binary to measure.
-    #[arg(long, default_value = "target/dist/vivace")]
+    #[arg(long, default_value = "target/release/vivace")]
     binary: PathBuf,
     /// Folder for the server's data; emptied for each format.
     #[arg(long, default_value = "target/bench-formats")]

@@ -38,7 +38,7 @@ enum Command {
     /// Starts a server, loads it at full speed, looks up traces, kills and restarts it; prints a table.
     Whole {
         /// The binary to measure.
-        #[arg(long, default_value = "target/dist/vivace")]
+        #[arg(long, default_value = "target/release/vivace")]
         binary: PathBuf,
         /// Folder for the server's data; emptied first.
         #[arg(long, default_value = "target/bench-data")]
@@ -66,7 +66,7 @@ enum Command {
     /// Fills a server with blocks, restarts it and runs a list of TraceQL queries; prints a table.
     Search {
         /// The binary to measure.
-        #[arg(long, default_value = "target/dist/vivace")]
+        #[arg(long, default_value = "target/release/vivace")]
         binary: PathBuf,
         /// Folder for the server's data; emptied first, unless it is to be kept.
         #[arg(long, default_value = "target/bench-search")]
@@ -87,7 +87,7 @@ enum Command {
     /// Measures one tenant alone, and while another one sends and asks without pause; prints a table.
     Fairness {
         /// The binary to measure.
-        #[arg(long, default_value = "target/dist/vivace")]
+        #[arg(long, default_value = "target/release/vivace")]
         binary: PathBuf,
         /// Folder for the server's data; emptied first.
         #[arg(long, default_value = "target/bench-fairness")]

@@ -36,7 +36,7 @@ pub struct Watch {
 #[derive(Args, Debug)]
 pub(crate) struct ServerPair {
     /// The binary to measure.
-    #[arg(long, default_value = "target/dist/vivace")]
+    #[arg(long, default_value = "target/release/vivace")]
     binary: PathBuf,
     /// Folder for the data of both servers; emptied first.
     #[arg(long, default_value = "target/bench-watch")]

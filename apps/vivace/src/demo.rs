@@ -216,9 +216,9 @@ mod tests {
     #[test]
     fn the_guide_names_the_ports_in_use() {
         let id = TraceId::from_bytes([7; 16]);
-        let usual = guide("target/release/vivace", ENDPOINT_DEFAULT, Some(id));
+        let usual = guide("target/debug/vivace", ENDPOINT_DEFAULT, Some(id));
         assert_eq!(usual.lines().find(|line| line.contains("http")), Some("  http://localhost:3200/"));
-        assert!(usual.contains(&format!("  target/release/vivace trace http://localhost:3200/trace/{id}")));
+        assert!(usual.contains(&format!("  target/debug/vivace trace http://localhost:3200/trace/{id}")));
         assert!(!usual.contains("--endpoint"));
         let other = guide("vivace", "http://localhost:3300", None);
         assert_eq!(other.matches("--endpoint http://localhost:3300").count(), 3);

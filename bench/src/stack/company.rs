@@ -39,7 +39,7 @@ const PAGE_MINUTES: u64 = 15;
 #[derive(Parser, Debug)]
 pub struct Company {
     /// A binary to measure, as PATH or NAME=PATH. With several, the tables have ratios to the first.
-    #[arg(long = "binary", value_name = "BINARY", default_value = "target/dist/vivace", value_parser = binary)]
+    #[arg(long = "binary", value_name = "BINARY", default_value = "target/release/vivace", value_parser = binary)]
     binaries: Vec<Binary>,
     /// Folder for the data of each binary.
     #[arg(long, default_value = "target/bench-company")]

@@ -12,7 +12,7 @@ use crate::traffic::Batches;
 #[derive(Parser, Debug)]
 pub struct Stack {
     /// A binary to measure, as PATH or NAME=PATH. With several, the tables have ratios to the first.
-    #[arg(long = "binary", value_name = "BINARY", default_value = "target/dist/vivace", value_parser = binary)]
+    #[arg(long = "binary", value_name = "BINARY", default_value = "target/release/vivace", value_parser = binary)]
     pub(super) binaries: Vec<Binary>,
     /// What to measure. Without `ingest`, queries read the blocks that the binary wrote in an earlier run.
     #[arg(

@@ -39,7 +39,7 @@ async fn no_stage_takes_more_than_its_limits() {
     let is_chosen = std::env::var_os("VIVACE_TEST_BINARY").is_some();
     assert!(
         is_chosen || !rows.iter().any(|row| row.cpu_limited),
-        "a development build takes several times the CPU: name one made with --profile dist in VIVACE_TEST_BINARY"
+        "a development build takes several times the CPU: name one made with --release in VIVACE_TEST_BINARY"
     );
     let mut failed = Vec::new();
     for (number, row) in rows.iter().enumerate() {

@@ -1,12 +1,10 @@
-//! One build serves `make run`, `make test` and the tests of each crate, and `cargo install` has the same levels.
+//! One build serves `make run`, `make test` and the tests of each crate.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use crate::layers::packages;
 use crate::sources::ROOT;
-
-const MANIFEST: &str = include_str!("../../../Cargo.toml");
 
 /// The crates that Cargo builds for a selection of packages, each with its features.
 fn crates_with_features(selection: &[&str]) -> BTreeSet<String> {
@@ -40,32 +38,4 @@ fn every_command_gives_a_dependency_the_same_features() {
              `cargo tree --workspace --edges features --invert CRATE` shows who asks for them."
         );
     }
-}
-
-/// The keys and values of a table of `Cargo.toml`.
-fn table(name: &str) -> BTreeMap<&'static str, &'static str> {
-    let (_, rest) = MANIFEST.split_once(&format!("\n[{name}]\n")).unwrap();
-    let lines = rest.lines().take_while(|line| !line.starts_with('['));
-    lines.filter_map(|line| line.split_once(" = ")).collect()
-}
-
-#[test]
-fn cargo_install_optimises_the_binary_as_make_run_does() {
-    for (key, value) in table("profile.release") {
-        assert_eq!(table("profile.dev")[key], value, "{key}");
-    }
-
-    let of_binary = crates_with_features(&["--package", "vivace", "--edges", "no-dev"]);
-    let names: BTreeSet<_> = of_binary.iter().filter_map(|line| line.split(' ').next()).collect();
-    let mut levels = table("profile.dev.package");
-    levels.retain(|key, _| key.strip_suffix(".opt-level").is_some_and(|name| names.contains(name)));
-    assert_eq!(table("profile.release.package"), levels);
-}
-
-#[test]
-fn packages_inherit_no_low_level() {
-    let mut levels = table("profile.release.package");
-    levels.extend(table("profile.dist.package"));
-    levels.retain(|_, level| *level != "3");
-    assert!(levels.is_empty(), "set these to 3 in [profile.dist.package]: {levels:?}");
 }

@@ -20,7 +20,7 @@ pub(super) const PARTITION_RATE: u64 = TEAM_RATE / PARTITIONS as u64;
 #[derive(Args, Debug)]
 pub struct Month {
     /// The binary of the rows "after".
-    #[arg(long, default_value = "target/dist/vivace")]
+    #[arg(long, default_value = "target/release/vivace")]
     binary: PathBuf,
     /// The binary of the rows "before". Without it, answers are compared with those that it gave in an earlier run.
     #[arg(long)]
