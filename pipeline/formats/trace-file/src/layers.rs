@@ -11,9 +11,9 @@ use crate::batch::FileSpan;
 use crate::limits::{LAYERS_MAX, ReadLimits};
 use crate::log_prefixes::WithoutPrefixes;
 use crate::output::{Output, Place, ReadReport};
-use crate::unread::archive_format;
+use crate::unread::{Unread, archive_format};
 use crate::window::Window;
-use crate::{container_log, json, protobuf, zip};
+use crate::{archive, container_log, json, protobuf};
 
 /// Bytes by which a format is recognised.
 const HEAD_BYTES: usize = 4096;
@@ -55,14 +55,12 @@ fn read_layer(input: &mut dyn Read, layer: usize, output: &mut Output<'_>) {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
             read_layer(&mut DecodeReaderBytes::new(&mut window), layer + 1, output)
         }
-        // This is UTF-16 without a BOM.
-        [first, second, third, fourth, ..] if is_utf_16([*first, *third], [*second, *fourth]) => {
-            read_layer(&mut DecodeReaderBytes::new(b"\xff\xfe".chain(&mut window)), layer + 1, output);
+        // ASCII in UTF-16 has a zero in every other byte.
+        head @ ([b'\t'..=b'~', 0, b'\t'..=b'~', 0, ..] | [0, b'\t'..=b'~', 0, b'\t'..=b'~', 0, ..]) => {
+            output.report.is_recognised |= Unread::of_head(head).may_have_traces();
+            output.problem(Place::Byte(0), "the text is UTF-16 without a byte order mark: save it as UTF-8");
         }
-        [first, second, third, fourth, 0, ..] if is_utf_16([*second, *fourth], [*first, *third]) => {
-            read_layer(&mut DecodeReaderBytes::new(b"\xfe\xff".chain(&mut window)), layer + 1, output);
-        }
-        [b'P', b'K', 3, 4, ..] => zip::read(&mut window, layer, output, read_layer),
+        [b'P', b'K', 3, 4, ..] => archive::read(&mut window, layer, output, read_layer),
         // The end of the directory comes first only if there is no file.
         [b'P', b'K', 5 | 6, 6, ..] => output.problem(Place::Byte(0), "the zip archive is empty"),
         head if let Some(format) = archive_format(head) => {
@@ -83,11 +81,6 @@ fn read_layer(input: &mut dyn Read, layer: usize, output: &mut Output<'_>) {
         output.report.is_recognised = true;
         output.problem(Place::Byte(window.offset), format_args!("the rest cannot be read: {error}"));
     }
-}
-
-/// Whether the low and the high bytes of two characters are those of ASCII text.
-fn is_utf_16(low: [u8; 2], high: [u8; 2]) -> bool {
-    high == [0, 0] && low.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
 }
 
 fn read_messages(window: &mut Window<'_>, layer: usize, output: &mut Output<'_>) {

@@ -8,6 +8,7 @@
 //! Does not own: translating formats and validating spans (vivace-otlp).
 //! Guarantee: memory does not grow with the file, and the [`ReadReport`] counts each place where spans were left out.
 
+mod archive;
 mod batch;
 mod container_log;
 mod contents;
@@ -22,7 +23,6 @@ mod protobuf;
 mod tests;
 mod unread;
 mod window;
-mod zip;
 
 pub use batch::{Batch, FileSpan, spans_of};
 pub use contents::{Contents, EncodedTrace, TraceSummary};

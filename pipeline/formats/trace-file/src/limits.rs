@@ -9,6 +9,8 @@ use vivace_model::ByteSize;
 pub(crate) const UNDIVIDED_MAX: ByteSize = ByteSize::mib(128);
 /// Most compressions, encodings and framings within each other.
 pub(crate) const LAYERS_MAX: usize = 9;
+/// Largest zip archive that is copied to memory and not to a temporary file, if the size of files has no limit.
+const ARCHIVE_MEMORY_MAX: ByteSize = ByteSize::mib(4);
 
 /// The limits of reading one file. By default there are none.
 pub struct ReadLimits<'a> {
@@ -19,6 +21,8 @@ pub struct ReadLimits<'a> {
     reserve: &'a dyn Fn(usize) -> bool,
     /// Memory that stays in use from one step to the next.
     retained: Cell<usize>,
+    /// Memory of the copies of the zip archives that are being read.
+    pub(crate) archive_memory: Cell<usize>,
     is_stopped: Cell<bool>,
 }
 
@@ -31,6 +35,7 @@ impl<'a> ReadLimits<'a> {
             bytes_by_layer: Default::default(),
             reserve,
             retained: Cell::new(0),
+            archive_memory: Cell::new(0),
             is_stopped: Cell::new(false),
         }
     }
@@ -47,13 +52,18 @@ impl<'a> ReadLimits<'a> {
         }
     }
 
+    /// With a limit on its size, an archive never goes to the disk: a server may have no folder to write to.
+    pub(crate) fn archive_memory_max(&self) -> usize {
+        if self.bytes_max == u64::MAX { ARCHIVE_MEMORY_MAX.as_usize() } else { usize::MAX }
+    }
+
     pub(crate) fn set_retained(&self, memory: usize) {
         self.retained.set(memory);
     }
 
     /// Whether a step that needs this much memory may begin.
     pub(crate) fn allows(&self, memory: usize) -> bool {
-        if !self.is_stopped() && !(self.reserve)(self.retained.get() + memory) {
+        if !self.is_stopped() && !(self.reserve)(self.retained.get() + self.archive_memory.get() + memory) {
             self.stop();
         }
         !self.is_stopped()

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use encoding_rs::WINDOWS_1252;
 use memchr::memmem;
 use serde_json::Value;
 use vivace_otlp::foreign::Foreign;
@@ -13,7 +12,6 @@ use super::text::line_ends;
 use super::{console, data_frames, values};
 use crate::log_prefixes::begins_spans;
 use crate::output::{Output, Place};
-use crate::window::MEMORY_FACTOR;
 
 const UNKNOWN: &str = "this JSON is in no known format of traces";
 /// The keys that tell formats apart, with the following ones. An object may have millions of others.
@@ -110,8 +108,15 @@ enum Format {
 
 /// Hands on the spans of an object that begins in this line.
 pub(super) fn translate(object: &[u8], line: u64, output: &mut Output<'_>) {
-    let object = as_utf_8(object, line, output);
-    match format_of(&object) {
+    let format = format_of(object);
+    // An import could not be corrected after it had replaced characters, as the spans would then be duplicates.
+    if let Err(error) = str::from_utf8(object) {
+        output.report.is_recognised |= !matches!(format, Ok(Format::Unknown | Format::NoSpans) | Err(_));
+        let place = Place::Lines(line + line_ends(&object[..error.valid_up_to()]), 0);
+        return output.problem(place, "the text is not UTF-8: save it as UTF-8");
+    }
+
+    match format {
         Ok(Format::Data(bytes)) => {
             let line = line + line_ends(&object[..bytes.start]);
             translate_as(format_of(&object[bytes.clone()]), &object[bytes], line, output);
@@ -119,24 +124,8 @@ pub(super) fn translate(object: &[u8], line: u64, output: &mut Output<'_>) {
         Ok(Format::Logged(message)) => {
             translate_as(format_of(message.as_bytes()), message.as_bytes(), line, output)
         }
-        format => translate_as(format, &object, line, output),
+        format => translate_as(format, object, line, output),
     }
-}
-
-/// Windows saves text in Windows-1252. Text that also has characters of UTF-8 is damaged instead.
-fn as_utf_8<'a>(object: &'a [u8], line: u64, output: &mut Output<'_>) -> Cow<'a, [u8]> {
-    let Err(error) = str::from_utf8(object) else { return object.into() };
-
-    // A byte may become three.
-    if object.utf8_chunks().all(|chunk| chunk.valid().is_ascii())
-        && output.limits.allows(3 * MEMORY_FACTOR * object.len())
-    {
-        return WINDOWS_1252.decode_without_bom_handling(object).0.into_owned().into_bytes().into();
-    }
-
-    let place = Place::Lines(line + line_ends(&object[..error.valid_up_to()]), 0);
-    output.problem(place, "some characters are lost, as the text is not UTF-8");
-    object.into()
 }
 
 fn translate_as(format: Result<Format, JsonError>, object: &[u8], line: u64, output: &mut Output<'_>) {

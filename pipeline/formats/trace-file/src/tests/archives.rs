@@ -1,34 +1,37 @@
 //! Zip archives, with sizes before their data or after it.
 
-use flate2::write::DeflateEncoder;
+use std::io::{Cursor, Seek};
+
+use zip::CompressionMethod::{self, Deflated, Stored};
+use zip::ZipWriter;
+use zip::write::SimpleFileOptions;
 
 use super::*;
 
-const STORED: u8 = 0;
-const DEFLATED: u8 = 8;
 /// Each method, without descriptors and with them.
-const KINDS: [(u8, bool); 4] = [(STORED, false), (STORED, true), (DEFLATED, false), (DEFLATED, true)];
+const KINDS: [(CompressionMethod, bool); 4] =
+    [(Stored, false), (Stored, true), (Deflated, false), (Deflated, true)];
+/// The size of the record that ends an archive.
+const END_BYTES: usize = 22;
 
-fn zip(files: &[(&str, &[u8])], (method, has_descriptors): (u8, bool)) -> Vec<u8> {
-    let mut archive = Vec::new();
-    for (name, content) in files {
-        let mut encoder =
-            flate2::CrcWriter::new(DeflateEncoder::new(Vec::new(), flate2::Compression::fast()));
-        encoder.write_all(content).unwrap();
-        let checksum = encoder.crc().sum();
-        let packed = if method == STORED { content.to_vec() } else { encoder.into_inner().finish().unwrap() };
-        let sizes = [checksum, packed.len() as u32, content.len() as u32].map(u32::to_le_bytes).concat();
-
-        archive.extend(b"PK\x03\x04\x14\0");
-        archive.extend([u8::from(has_descriptors) << 3, 0, method, 0, 0, 0, 0, 0]);
-        archive.extend(if has_descriptors { &[0; 12][..] } else { &sizes });
-        archive.extend([&[name.len() as u8, 0, 0, 0], name.as_bytes(), &packed].concat());
-        if has_descriptors {
-            archive.extend(b"PK\x07\x08".iter().chain(&sizes));
-        }
+fn zipped(files: &[(&str, &[u8])], (method, has_descriptors): (CompressionMethod, bool)) -> Vec<u8> {
+    if has_descriptors {
+        write_files(ZipWriter::new_stream(Vec::new()), files, method).into_inner()
+    } else {
+        write_files(ZipWriter::new(Cursor::new(Vec::new())), files, method).into_inner()
     }
-    archive.extend(b"PK\x01\x02");
-    archive
+}
+
+fn write_files<W: Write + Seek>(
+    mut archive: ZipWriter<W>,
+    files: &[(&str, &[u8])],
+    method: CompressionMethod,
+) -> W {
+    for (name, content) in files {
+        archive.start_file(name, SimpleFileOptions::default().compression_method(method)).unwrap();
+        archive.write_all(content).unwrap();
+    }
+    archive.finish().unwrap()
 }
 
 #[test]
@@ -41,9 +44,9 @@ fn all_traces_of_an_archive_are_read_and_only_files_that_may_have_more_are_named
             ("__MACOSX/._a.json", b"traceId"),
             ("README", b"Saved on Monday"),
             ("b.csv", b"trace_id,name"),
-            ("c.zip", &zip(&[("c.gz", &gzip(&protobuf([2])))], kind)),
+            ("c.zip", &zipped(&[("c.gz", &gzip(&protobuf([2])))], kind)),
         ];
-        let report = open(zip(&files, kind)).1;
+        let report = open(zipped(&files, kind)).1;
         assert_eq!(report.spans, 2);
         assert_eq!(report.problems(), [r#""b.csv", line 1: this is not a JSON object"#]);
     }
@@ -52,13 +55,15 @@ fn all_traces_of_an_archive_are_read_and_only_files_that_may_have_more_are_named
 #[test]
 fn a_long_text_that_cannot_be_read_is_named() {
     let log = "starting\n".repeat(10_000) + "Trace ID : 4bf9";
-    assert!(open(zip(&[("app.log", log.as_bytes())], (DEFLATED, false))).1.problems()[0].contains("app.log"));
+    assert!(
+        open(zipped(&[("app.log", log.as_bytes())], (Deflated, false))).1.problems()[0].contains("app.log")
+    );
 }
 
 #[test]
 fn an_archive_that_is_cut_or_damaged_says_so() {
     for kind in KINDS {
-        let archive = zip(&[("a", &protobuf([1])), ("b", &protobuf([2]))], kind);
+        let archive = zipped(&[("a", &protobuf([1])), ("b", &protobuf([2]))], kind);
         let trace_of = |file: &[u8]| open(file).0.take_only().map(|trace| trace.protobuf);
 
         for at in 4..archive.len() {
@@ -72,10 +77,42 @@ fn an_archive_that_is_cut_or_damaged_says_so() {
 }
 
 #[test]
-fn the_limit_counts_all_files_of_an_archive_also_hidden_ones() {
+fn the_limit_counts_all_files_of_an_archive() {
+    let blanks = &vec![b' '; 60_000][..];
     let limits = ReadLimits::new(100_000, &|_| true);
-    open_within(&zip(&[("._a", &[b' '; 9000][..]); 20], (DEFLATED, true)), &limits);
+    open_within(&zipped(&[("a", blanks), ("b", blanks)], (Deflated, true)), &limits);
     assert!(limits.is_too_large());
+}
+
+#[test]
+fn an_archive_is_in_memory_only_if_it_is_small_or_its_size_has_a_limit() {
+    let text = format!("{}\n{}", otlp([1]), "\n".repeat(9 << 20));
+    let archive = zipped(&[("a", text.as_bytes())], (Stored, false));
+
+    for (bytes_max, is_in_memory) in [(u64::MAX, false), (64 << 20, true)] {
+        let most = Cell::new(0);
+        let reserve = |bytes: usize| most.replace(most.get().max(bytes)) < usize::MAX;
+        let report = open_within(&archive, &ReadLimits::new(bytes_max, &reserve)).1;
+
+        assert_eq!((report.spans, report.problem_count), (1, 0), "{report:?}");
+        assert_eq!(most.get() >= archive.len(), is_in_memory, "{most:?}");
+    }
+}
+
+#[test]
+fn files_that_share_their_data_are_not_unpacked_again() {
+    let text = format!("{}{}", otlp([1]), " ".repeat(9000));
+    let archive = zipped(&[("a", text.as_bytes())], (Stored, false));
+    let (rest, end) = archive.split_at(archive.len() - END_BYTES);
+    let (data, entry) = rest.split_at(memchr::memmem::find(rest, b"PK\x01\x02").unwrap());
+
+    // The directory lists its file twice. The end has two counts of files, and then the size of the directory.
+    let directory = entry.repeat(2);
+    let size = (directory.len() as u32).to_le_bytes();
+    let report = open([data, &directory, &end[..8], &[2, 0, 2, 0], &size, &end[16..]].concat()).1;
+
+    assert_eq!(report.spans, 1);
+    assert_eq!(report.problems(), ["byte 0: the zip archive is truncated or damaged"]);
 }
 
 #[test]
@@ -84,32 +121,15 @@ fn a_name_with_a_leading_dot_hides_no_spans() {
     let files =
         [(".traces.json", text.as_bytes()), (".DS_Store", b"Bud1"), ("__MACOSX/._traces.json", b"Mac OS X")];
 
-    let report = open(zip(&files, (DEFLATED, true))).1;
+    let report = open(zipped(&files, (Deflated, true))).1;
     assert_eq!((report.spans, report.problem_count), (1, 0), "{report:?}");
 }
 
 #[test]
-fn concatenated_archives_are_all_read() {
-    let [first, second] = [1, 2].map(|number| zip(&[("a", &protobuf([number]))], (DEFLATED, true)));
+fn of_concatenated_archives_the_unread_one_is_reported() {
+    let archives = [1, 2].map(|number| zipped(&[("a", &protobuf([number]))], (Deflated, true)));
 
-    for directory_bytes in [0, 1, 200_000] {
-        let directory = [&vec![0; directory_bytes][..], b"PK\x05\x06", &[0; 16], b"\x04\0note\0\0"].concat();
-        let empty = &directory[directory_bytes..];
-        let report = open([&first[..], &directory, empty, &second, &directory].concat()).1;
-        assert_eq!((report.spans, report.problem_count), (2, 0), "{report:?}");
-
-        let report = open([&first[..], &directory, &second[1..]].concat()).1;
-        assert_eq!((report.spans, report.problem_count), (1, 1), "{report:?}");
-    }
-}
-
-#[test]
-fn a_truncated_directory_does_not_hide_the_next_archive() {
-    let [first, second] = [1, 2].map(|number| zip(&[("a", &protobuf([number]))], (DEFLATED, true)));
-    let directory = [&[0; 42][..], b"PK\x05\x06", &[0; 16], b"\x04\0note"].concat();
-
-    for cut in 0..directory.len() {
-        let report = open([&first[..], &directory[..cut], &second, &directory].concat()).1;
-        assert_eq!((report.spans, report.problem_count), (2, 0), "cut at {cut}: {report:?}");
-    }
+    let report = open(archives.concat()).1;
+    assert_eq!((report.spans, report.problem_count), (1, 1), "{report:?}");
+    assert!(report.problems()[0].contains("several zip archives"), "{report:?}");
 }

@@ -106,11 +106,20 @@ fn an_unpaired_surrogate_costs_one_character_in_each_format() {
 }
 
 #[test]
-fn windows_1252_and_utf_16_without_a_bom_are_read() {
+fn other_encodings_are_named_and_not_guessed() {
     let text = otlp([1]).to_string();
-    assert_eq!(exported(encoding_rs::WINDOWS_1252.encode(&text).0), exported(&text));
-    for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-        assert_eq!(exported(Vec::from_iter(text.encode_utf16().flat_map(bytes))), exported(&text));
+    let latin_1: Vec<u8> = text.chars().map(|character| u8::try_from(character).unwrap()).collect();
+    let [little_endian, big_endian]: [Vec<u8>; 2] =
+        [u16::to_le_bytes, u16::to_be_bytes].map(|bytes| text.encode_utf16().flat_map(bytes).collect());
+
+    for (file, cause) in [
+        (latin_1, "line 1: the text is not UTF-8"),
+        (little_endian, "byte 0: the text is UTF-16 without a byte order mark"),
+        (big_endian, "byte 0: the text is UTF-16 without a byte order mark"),
+    ] {
+        let report = open(file).1;
+        assert!(report.spans == 0 && report.is_recognised, "{report:?}");
+        assert_eq!(report.problems(), [format!("{cause}: save it as UTF-8")]);
     }
 }
 
