@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes the golden files of a release: what it leaves in a data folder, what it answers, and the names that users know.
+"""Makes the golden archive of a release: what it leaves in a data folder, and what it answers.
 
 Usage: scripts/golden.py BINARY [RELEASE]
 
@@ -7,15 +7,14 @@ Runs the binary with a few traces until its folder has each format in it: record
 merged and replayed ones too, digests, counts, checkpoints of the metrics-generator, an open incident, mutes, a saved view,
 a kept trace, an alert rule that fires and an ignored error. The newest traces are only in the log when it is killed. A backup
 of all this goes into the archive, too, as do the messages of the incident and the alert.
-The tests in apps/vivace/tests/binary/releases then want the same answers and names of the current code.
+The tests in apps/vivace/tests/binary/releases then want the same answers of the current code.
 
-RELEASE names the files; by default it is the commit. Run it in the checkout of the binary: metrics are those of its docs.
+RELEASE names the archive; by default it is the commit.
 """
 
 import atexit
 import json
 import pathlib
-import re
 import signal
 import socket
 import subprocess
@@ -26,7 +25,6 @@ import threading
 import time
 import urllib.parse
 import urllib.request
-from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 ROOT = pathlib.Path(__file__).parent.parent
@@ -95,9 +93,9 @@ class Vivace:
             "VIVACE_LOG_LEVEL": "warn",
         }
 
-    def start(self, block_age, log=None, more_settings=None):
+    def start(self, block_age, more_settings=None):
         settings = self.settings | {"VIVACE_INGESTER_BLOCK_AGE_MAX": block_age} | (more_settings or {})
-        self.process = subprocess.Popen([self.binary], env=settings, stderr=log)
+        self.process = subprocess.Popen([self.binary], env=settings)
         atexit.register(self.process.kill)
         self.until(lambda: self.get("/ready"))
 
@@ -284,51 +282,6 @@ def requests(started):
     ]
 
 
-def output(binary: str, *arguments: str) -> str:
-    return subprocess.run([binary, *arguments], env={}, capture_output=True, text=True, check=True).stdout
-
-
-def defaults(binary: str) -> dict[str, str]:
-    """All settings, each with its default."""
-    found = re.findall(r"^(?:# )?(VIVACE_\w+)=(.*)$", output(binary, "config"), re.MULTILINE)
-    return {name: value.strip("'") for name, value in found}
-
-
-def flags(binary: str, *command: str) -> Iterator[str]:
-    """The flags of a command, and of all commands below it. Each has `--help` at least."""
-    text = output(binary, *command, "--help")
-    for names in re.findall(r"^ {2,6}(?:(-\w), )?(--[\w-]+)", text, re.MULTILINE):
-        yield from (" ".join(["flag", *command, name]) for name in names if name not in ("", "-h"))
-    # The first page has its commands in several groups.
-    commands = text.partition("\nCommands:\n")[2].partition("\n\n")[0] if command else text
-    for name in re.findall(r"^  ([a-z][\w-]*)", commands, re.MULTILINE):
-        if name != "help":
-            yield from flags(binary, *command, name)
-
-
-def routes(binary: str) -> Iterator[str]:
-    """The routes of each port, as a process logs them."""
-    with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as log:
-        vivace = Vivace(binary, pathlib.Path(folder))
-        vivace.settings |= {"VIVACE_LOG_LEVEL": "warn,vivace_runtime=debug", "VIVACE_LOG_FORMAT": "json"}
-        vivace.start("1h", log)
-        vivace.stop(signal.SIGTERM)
-        log.seek(0)
-        for line in map(json.loads, log):
-            yield from (f"route {line['server']} {path}" for path in line.get("routes", "").split())
-
-
-def metrics(page: str) -> Iterator[str]:
-    """Metrics with their types and labels. A process shows only those that have values; the page has all."""
-    for name, kind, labels in re.findall(r"^- `(\w+)` \((\w+)(.*?)\):", page, re.MULTILINE):
-        yield " ".join(["metric", name, kind, *re.findall(r"`(\w+)`", labels)])
-
-
-def names(binary: str, metrics_page: str) -> set[str]:
-    settings = (f"setting {name}={value}" for name, value in defaults(binary).items())
-    return {*settings, *flags(binary), *routes(binary), *metrics(metrics_page)}
-
-
 def write_data(binary: str, archive: pathlib.Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         data = pathlib.Path(folder) / "data"
@@ -379,13 +332,11 @@ def main() -> None:
     binary = str(pathlib.Path(sys.argv[1]).resolve())
     commit = ["git", "-C", str(ROOT), "rev-parse", "--short", "HEAD"]
     release = sys.argv[2] if len(sys.argv) > 2 else subprocess.check_output(commit, text=True).strip()
-    archive, listing = GOLDEN / f"{release}.tar.gz", GOLDEN / f"{release}.txt"
-    if archive.exists() or listing.exists():
-        sys.exit(f"{release} has golden files already, and those of a release never change")
-    found = names(binary, (ROOT / "docs/reference/metrics.md").read_text())
+    archive = GOLDEN / f"{release}.tar.gz"
+    if archive.exists():
+        sys.exit(f"{release} has a golden archive already, and that of a release never changes")
     write_data(binary, archive)
-    listing.write_text("".join(f"{name}\n" for name in sorted(found)))
-    print(f"commit {archive.relative_to(ROOT)} and {listing.name}")
+    print(f"commit {archive.relative_to(ROOT)}")
 
 
 if __name__ == "__main__":

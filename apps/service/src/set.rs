@@ -289,9 +289,7 @@ mod tests {
 
     #[test]
     fn absent_settings_and_variables_of_others_are_no_error() {
-        for argument in
-            ["VIVACE_DISK_LIMIT=", "VIVACE_INGESTER_RECORD_BYTES_MAX=", "AWS_REGION=", "DEPLOY_ID="]
-        {
+        for argument in ["VIVACE_DISK_LIMIT=", "AWS_REGION=", "DEPLOY_ID="] {
             assert_eq!(edit("TZ=UTC", argument).unwrap(), "TZ=UTC\n", "{argument}");
         }
         assert_eq!(edit("TZ=UTC", "DEPLOY_ID=7").unwrap(), "TZ=UTC\nDEPLOY_ID=7\n");

@@ -4,7 +4,6 @@
 //! Does not own: which source decides (vivace-model), the API and its files (`stored`, `api`).
 
 mod api;
-mod config;
 pub(crate) mod ineffective;
 mod keys;
 mod status_pages;
@@ -30,7 +29,6 @@ use vivace_model::{Limits, Overrides, QueryLimits, RetentionLimits, TenantLimits
 use vivace_runtime::{Environment, Readiness, Watched, WatchedError, from_yaml, read_file};
 
 pub(crate) use self::api::{OPERATIONS, routes};
-pub(crate) use self::config::LimitsConfig;
 pub(crate) use self::status_pages::status_pages;
 use self::stored::StoredOverrides;
 use self::untyped::Untyped;

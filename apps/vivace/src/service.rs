@@ -123,7 +123,7 @@ mod tests {
         let error = refuse_unknown("VIVACE_DISK_LIMT").unwrap_err().to_string();
         assert!(error.contains("did you mean VIVACE_DISK_LIMIT?"), "{error}");
 
-        for name in ["VIVACE_DISK_LIMIT", "VIVACE_INGESTER_RECORD_BYTES_MAX", "AWS_REGION", "DEPLOY_ID"] {
+        for name in ["VIVACE_DISK_LIMIT", "AWS_REGION", "DEPLOY_ID"] {
             assert!(refuse_unknown(name).is_ok(), "{name}");
         }
     }

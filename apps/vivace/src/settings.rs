@@ -1,5 +1,6 @@
 //! All settings of the process, read from the environment once.
 
+mod limits;
 mod listen;
 pub(crate) mod sections;
 
@@ -20,8 +21,8 @@ use vivace_runtime::{AllowedHosts, ConfigError, Environment, ServerOptions, Sett
 use vivace_spans::BlockConfig;
 use vivace_storage::CacheConfig;
 
+use self::limits::LimitsConfig;
 use crate::access;
-use crate::overrides::LimitsConfig;
 use crate::own_traces::OwnTracesConfig;
 use crate::tls::TlsConfig;
 

@@ -427,7 +427,7 @@ fn limits_that_apply_to_nobody_are_pointed_out() {
         ("overrides: {a: {}, b: {}}", false, "of a, b apply to nobody"),
         ("overrides: {a: {}, b: {}}", true, ""),
         ("overrides: {'*': {shard_size: 2}}", false, ""),
-        ("overrides: {defaults: {shard_size: 1}}", false, "releases up to 0.5 take it for a tenant"),
+        ("overrides: {defaults: {shard_size: 1}}", false, ""),
         ("overrides: {single-tenant: {}, '*': {shard_size: 2}}", false, "of * apply to nobody"),
         ("overrides: {team-*: {}}", true, "of team-* apply only to a tenant of exactly that name"),
         ("{defaults: {shard_size: 1}, overrides: {defaults: {}}}", true, "of defaults apply only"),

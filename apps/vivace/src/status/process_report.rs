@@ -22,7 +22,7 @@ const CLOCK_SUSPECT: &str = "the machine's clock may be far ahead, so nothing is
 /// A gauge that stands for a fault: the name of its check, its value during the fault, and what that means.
 type FaultGauge = (Metric, &'static str, u64, &'static str);
 
-/// They matter where no check reports the fault. With access control, release 0.6 shows its checks to no other process.
+/// These gauges matter where no check reports their fault.
 const FAULT_GAUGES: [FaultGauge; 7] = [
     (metrics::STORE_UP, "store", 0, "requests to the object store fail"),
     (metrics::LOG_UP, "log", 0, "requests to the message log fail"),
@@ -62,7 +62,7 @@ pub(super) struct Fault {
     pub(super) detail: String,
 }
 
-/// What is needed of the answer of `/ready?detail`, which is the same in all releases.
+/// What is needed of the answer of `/ready?detail`.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct Checks {
     /// Present while the process shuts down.

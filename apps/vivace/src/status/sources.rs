@@ -92,7 +92,10 @@ impl Sources {
         let mut asked = asked.buffer_unordered(REQUESTS_MAX);
         while let Some((name, answer)) = asked.next().await {
             match answer {
-                Ok((samples, checks)) => answers.add(name, samples, checks, now),
+                Ok((samples, checks)) => {
+                    answers.processes.push(ProcessReport::new(Some(name), checks, &samples, now));
+                    answers.samples.merge(samples);
+                }
                 Err(error) => answers.unreachable.push(Unreachable::new(name, &error)),
             }
         }
@@ -173,23 +176,9 @@ impl Target {
         Ok(self.client.channel(self.address)?)
     }
 
-    async fn metrics_and_checks(&self) -> Result<(Samples, Option<Checks>)> {
+    async fn metrics_and_checks(&self) -> Result<(Samples, Checks)> {
         let channel = self.channel()?;
         Ok((metrics(channel.clone()).await?, checks(channel).await?))
-    }
-}
-
-impl Answers {
-    fn add(&mut self, name: String, samples: Samples, checks: Option<Checks>, now: UnixNanos) {
-        if checks.is_none() {
-            self.missing.push(format!(
-                "{name} does not show its checks to other processes, so some of its problems are unknown: upgrade it, \
-                 or ask its `/ready?detail`."
-            ));
-        }
-
-        self.processes.push(ProcessReport::new(Some(name), checks.unwrap_or_default(), &samples, now));
-        self.samples.merge(samples);
     }
 }
 
@@ -230,12 +219,11 @@ async fn get(channel: StageChannel, path: &str) -> Result<Response<Body>> {
     Ok(channel.oneshot(request).await?.map(Body::new))
 }
 
-/// The checks of a process; none if it does not show them, as release 0.6 with access control.
-async fn checks(channel: StageChannel) -> Result<Option<Checks>> {
+/// The checks of a process, whether it is ready or not.
+async fn checks(channel: StageChannel) -> Result<Checks> {
     let response = get(channel, "/ready?detail").await?;
-    if ![StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE].contains(&response.status()) {
-        return Ok(None);
-    }
+    let status = response.status();
+    ensure!([StatusCode::OK, StatusCode::SERVICE_UNAVAILABLE].contains(&status), "it answers {status}");
 
     let json = to_bytes(response.into_body(), CHECKS_BYTES_MAX).await?;
     serde_json::from_slice(&json).map_err(|_| anyhow!("it answers with something else than checks"))

@@ -271,7 +271,7 @@ fn every_setting_that_the_documents_name_is_one() {
         .flat_map(|folder| std::fs::read_dir(root.join("docs").join(folder)).unwrap())
         .map(|page| page.unwrap().path())
         .filter(|page| page.is_file());
-    // Not settings: the client's variables, those of scripts, a retired one, and what an example calls a secret.
+    // Not settings: the client's variables, those of scripts, a removed one, and what an example calls a secret.
     let others = [
         "VIVACE_ENDPOINT",
         "VIVACE_TOKEN",

@@ -134,15 +134,15 @@ async fn other_processes_are_added_up_or_named() {
         let (mut tasks, page) = (JoinSet::new(), |handler| Router::new().route("/metrics", handler));
         let checks = get((StatusCode::SERVICE_UNAVAILABLE, CHECKS));
         let stage = mock(&mut tasks, page(get(METRICS)).route("/ready", checks)).await;
-        let earlier_release = page(get("vivace_log_up 0\n")).route("/ready", get(StatusCode::UNAUTHORIZED));
-        let earlier_release = mock(&mut tasks, earlier_release).await;
+        let refusing = page(get("vivace_log_up 0\n")).route("/ready", get(StatusCode::UNAUTHORIZED));
+        let refusing = mock(&mut tasks, refusing).await;
         let silent = mock(&mut tasks, page(get(pending::<String>))).await;
         let cut = mock(&mut tasks, page(get(&METRICS[..60]))).await;
         let wrong = mock(&mut tasks, Router::new()).await;
         // Nothing can listen on port 0.
         let closed = "127.0.0.1:0";
         let sources = format!(
-            "{},http://{stage},{stage},{earlier_release},{silent},{cut},{wrong}",
+            "{},http://{stage},{stage},{refusing},{silent},{cut},{wrong}",
             other.ports()["http"].address
         );
         let queriers = format!("{},{closed}", other.ports()["grpc"].address);
@@ -168,18 +168,19 @@ async fn other_processes_are_added_up_or_named() {
         assert_has(&found["refusals"], &json!({"what": "spans", "reason": "rate_limited", "count": 2}));
         assert_has(&found["refusals"], &json!({"what": "queries", "reason": "busy", "count": 8}));
         assert_has(&found["caches"], &json!({"name": "memcached", "hits": 9, "misses": 1, "bytes": null}));
-        for (address, why) in
-            [(silent, "no answer in time"), (cut, "it answers with"), (wrong, "it answers 404")]
-        {
+        for (address, why) in [
+            (silent, "no answer in time"),
+            (cut, "it answers with"),
+            (wrong, "it answers 404"),
+            (refusing, "it answers 401"),
+        ] {
             assert!(found["missing"].to_string().contains(&format!("{address} ({why}")), "{found}");
             assert!(problem(&found, "process").contains(&format!("{address} ({why}")), "{found}");
         }
 
         assert!(problem(&found, "queriers").starts_with("Queries have only 1 of 2 queriers"), "{found}");
         assert!(problem(&found, "store").ends_with(&format!("{stage}.")), "{found}");
-        assert!(problem(&found, "log").ends_with(&format!("Reported by {earlier_release}.")), "{found}");
-        assert_eq!(found["problems"].as_array().unwrap().len(), 4, "{found}");
-        assert_eq!(found["missing"].to_string().matches("does not show its checks").count(), 1, "{found}");
+        assert_eq!(found["problems"].as_array().unwrap().len(), 3, "{found}");
     };
     timeout(LIMIT, Box::pin(check)).await.expect("it takes some seconds");
 }

@@ -175,7 +175,7 @@ fn tag(attribute: &KeyValue) -> (&str, Tag<'_>) {
     let value = match value {
         Value::StringValue(value) => text(value),
         Value::BoolValue(value) => Tag::Bool(*value),
-        // Old clients send addresses as numbers.
+        // Some clients of Jaeger send addresses as numbers.
         Value::IntValue(value) if matches!(key, "ip" | "peer.ipv4") => {
             Tag::Text(Ipv4Addr::from(*value as u32).to_string().into())
         }

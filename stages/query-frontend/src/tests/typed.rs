@@ -67,15 +67,18 @@ async fn a_search_needs_no_traceql() {
 }
 
 #[tokio::test]
-async fn parameters_that_were_attributes_still_find_those() {
+async fn known_parameters_are_never_taken_for_attributes() {
     let querier = vivace_querier::Config { owner_wait: std::time::Duration::ZERO, ..Default::default() };
     let fixture = Fixture::new(Options { querier, ..Options::default() }).await;
     let attributes = vec![attribute("operation", "refund"), attribute("errors", 5)];
     let spans = traces(vec![Span { attributes, ..span("pay", NOW.as_secs() - 600) }]);
     fixture.append(home(), &[spans]).await;
-    for (parameters, spans) in
-        [("operation=refund", 1), ("operation=pay", 1), ("errors=5", 1), ("errors=6", 0)]
-    {
+    for (parameters, spans) in [
+        ("operation=refund", 0),
+        ("operation=pay", 1),
+        ("tags=operation%3Drefund", 1),
+        ("tags=errors%3D5", 1),
+    ] {
         assert_eq!(matched(&fixture, parameters).await, spans, "{parameters}");
     }
 }

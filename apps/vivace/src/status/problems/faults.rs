@@ -68,8 +68,7 @@ impl Group<'_> {
     }
 }
 
-/// What to do about a fault; none if its check says that itself. The remedies are here, and not in the checks, so that
-/// the reports of earlier releases get them, too.
+/// What to do about a fault; none if its check says that itself.
 fn remedy(fault: &Fault) -> Option<&'static str> {
     let state = fault.partition.as_ref().map(|(_, state)| state.as_str());
 

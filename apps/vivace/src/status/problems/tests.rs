@@ -107,7 +107,7 @@ fn state_of(bodies: Vec<EntryBody>) -> PartitionState {
     state
 }
 
-/// Adds a process that does not show its checks.
+/// Adds a process whose checks all pass.
 fn add_gauge(inputs: &mut Inputs, page: &str) {
     inputs.processes.push(ProcessReport::new(
         Some("old:1".into()),

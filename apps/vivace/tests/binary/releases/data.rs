@@ -26,7 +26,7 @@ async fn data_of_earlier_releases_is_read() {
     let port = receiver.local_addr().unwrap().port();
     let samples = Router::new().fallback(|| async { StatusCode::NO_CONTENT });
     // Side by side, since each waits for the next tick of the metrics-generator.
-    let checks = join_all(golden("gz").into_iter().map(async |archive| {
+    let checks = join_all(golden().into_iter().map(async |archive| {
         let checked = timeout(LIMIT, Box::pin(check(&archive, port))).await;
         checked.unwrap_or_else(|_| panic!("{} takes too long", archive.display()));
     }));
@@ -38,7 +38,7 @@ async fn data_of_earlier_releases_is_read() {
 
 #[tokio::test]
 async fn data_of_earlier_releases_is_backed_up_and_restored() {
-    for archive in golden("gz") {
+    for archive in golden() {
         let (old, [backup, new]) = (unpack(&archive), [(); 2].map(|()| tempfile::tempdir().unwrap()));
         for (data, command) in [(&old, "backup"), (&new, "restore")] {
             let output = vivace(data.path()).arg(command).arg(backup.path()).output().unwrap();
@@ -53,7 +53,7 @@ async fn data_of_earlier_releases_is_backed_up_and_restored() {
 #[tokio::test]
 async fn backups_of_earlier_releases_are_restored_and_continued() {
     let mut backups = 0;
-    for archive in golden("gz") {
+    for archive in golden() {
         let old = unpack(&archive);
         if !old.path().join("backup").exists() {
             continue;
@@ -155,7 +155,7 @@ async fn alert_rules_and_ignored_errors_of_earlier_releases_keep_their_effect() 
 /// The archives and data folders of the releases that wrote this folder.
 fn releases_with(folder: &str) -> Vec<(PathBuf, tempfile::TempDir)> {
     let mut releases: Vec<_> =
-        golden("gz").into_iter().map(|archive| (archive.clone(), unpack(&archive))).collect();
+        golden().into_iter().map(|archive| (archive.clone(), unpack(&archive))).collect();
     releases.retain(|(_, data)| data.path().join(folder).exists());
     assert!(!releases.is_empty(), "no release has {folder}");
     releases

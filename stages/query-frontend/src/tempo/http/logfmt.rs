@@ -1,4 +1,4 @@
-//! Parses `key=value other="with blanks"`, the format of attributes in old clients.
+//! Parses `key=value other="with blanks"`, the format of attributes in the parameter `tags` of Tempo's API.
 
 use std::collections::BTreeMap;
 

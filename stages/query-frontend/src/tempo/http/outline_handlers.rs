@@ -65,8 +65,7 @@ parameters! {
             "format",
             &["json", "binary"],
             None,
-            "Generated clients must send `json`. For earlier clients, the server also accepts a request without \
-             it, and answers in `binary` unless `Accept` names JSON.",
+            "Generated clients must send `json`. Without it, the server answers in `binary` unless `Accept` names JSON.",
         )
         .required(),
         summary: Parsed<bool> = Parameter::flag("summary", "Answers in JSON, without the rows."),
