@@ -4,7 +4,7 @@ mod destination;
 mod pages;
 
 use std::collections::HashSet;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -83,6 +83,11 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let mut out = Destination::create(asked.output.as_deref())?;
 
     let progress = &Progress::of_traces("exporting");
+    // In a terminal, the spans would run into the line of the progress.
+    if matches!(&out, Destination::Stdout(stdout) if stdout.is_terminal()) {
+        progress.clear();
+    }
+
     let (retry, seen, reasons) = (&Retry::new(progress), HashSet::new(), HashSet::new());
     let mut export = Export { api, retry, progress, seen, traces: 0, spans: 0, reasons };
     let written = match &selection {

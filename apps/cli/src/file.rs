@@ -42,7 +42,7 @@ pub(super) fn read(
         bytes <= memory::budget()
     };
     let limits = ReadLimits::new(u64::MAX, &reserve);
-    let report = vivace_trace_file::read(&mut Counted { input, progress }, &limits, SystemClock.now(), visit);
+    let report = vivace_trace_file::read(&mut progress.counting(input), &limits, SystemClock.now(), visit);
 
     memory::check(&format!("a span, trace or data frame in {}", name(path)), peak.get())?;
     Ok(report)
@@ -51,16 +51,5 @@ pub(super) fn read(
 pub(super) fn warn_of_skipped(report: &ReadReport, name: &str, progress: &Progress) {
     for skipped in report.problems().into_iter().chain(report.note()) {
         progress.warn(&format!("{name}: {skipped}"));
-    }
-}
-
-struct Counted<'a> {
-    input: Box<dyn Read>,
-    progress: &'a Progress,
-}
-
-impl Read for Counted<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        self.input.read(out).inspect(|bytes| self.progress.add(*bytes as u64))
     }
 }

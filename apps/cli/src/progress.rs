@@ -1,127 +1,76 @@
-//! The progress of a long command on standard error: one line that changes in a terminal, and rare lines in a log.
+//! The progress of a long command: one line on standard error, which `indicatif` draws only in a terminal.
 
-use std::io::{self, IsTerminal};
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::io::Read;
 
-use tokio::time::Instant;
-use vivace_model::counted;
-use vivace_model::quantity::bytes;
+use indicatif::{ProgressBar, ProgressStyle};
 
+use crate::output::print_error;
 use crate::terminal::printable;
-
-/// Milliseconds between updates.
-const TERMINAL_INTERVAL: u64 = 250;
-const LOG_INTERVAL: u64 = 10_000;
 
 /// Its line disappears when it is dropped.
 #[derive(Debug)]
-pub(super) struct Progress {
-    doing: &'static str,
-    amount: fn(u64) -> String,
-    total: Option<u64>,
-    done: AtomicU64,
-    started: Instant,
-    /// The number of the last interval with an update.
-    shown: AtomicU64,
-    is_terminal: bool,
-}
+pub(super) struct Progress(ProgressBar);
 
 impl Progress {
     pub(super) fn of_bytes(doing: &'static str, total: Option<u64>) -> Self {
-        Self::new(doing, bytes, total)
+        match total {
+            Some(total) => {
+                Self::new(ProgressBar::new(total), doing, "{msg}: {percent} % of {total_bytes}, {eta} left")
+            }
+            None => Self::new(ProgressBar::no_length(), doing, "{msg}: {bytes}"),
+        }
     }
 
     pub(super) fn of_traces(doing: &'static str) -> Self {
-        Self::new(doing, |traces| counted(traces, "trace"), None)
+        Self::new(ProgressBar::no_length(), doing, "{msg} traces: {human_pos}")
     }
 
-    fn new(doing: &'static str, amount: fn(u64) -> String, total: Option<u64>) -> Self {
-        let is_terminal = io::stderr().is_terminal();
-        Self { doing, amount, total, done: 0.into(), started: Instant::now(), shown: 0.into(), is_terminal }
+    /// Has only the text of [`Self::show`].
+    pub(super) fn of_text() -> Self {
+        Self::new(ProgressBar::no_length(), "", "{msg}")
+    }
+
+    fn new(bar: ProgressBar, doing: &'static str, template: &str) -> Self {
+        let style = ProgressStyle::with_template(template).expect("the templates are constants");
+        Self(bar.with_style(style).with_message(doing))
     }
 
     pub(super) fn add(&self, more: u64) {
-        let (done, elapsed) = (self.done.fetch_add(more, Relaxed) + more, self.started.elapsed());
-        let interval =
-            elapsed.as_millis() as u64 / if self.is_terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL };
-        if self.shown.swap(interval, Relaxed) != interval {
-            let line = self.line(done, elapsed);
-            if self.is_terminal { self.replace_line(&line) } else { crate::print_error(&line) }
-        }
+        self.0.inc(more);
+    }
+
+    /// Adds the bytes that are read.
+    pub(super) fn counting(&self, input: impl Read) -> impl Read {
+        self.0.wrap_read(input)
+    }
+
+    pub(super) fn show(&self, text: String) {
+        self.0.set_message(text);
     }
 
     /// Prints a line that stays.
     pub(super) fn warn(&self, text: &str) {
-        self.clear();
-        crate::print_error(&format!("vivace: {}", printable(text)));
+        self.0.suspend(|| print_error(&format!("vivace: {}", printable(text))));
     }
 
+    /// Removes the line for good. Warnings are still printed.
     pub(super) fn clear(&self) {
-        self.replace_line("");
+        self.0.finish_and_clear();
     }
-
-    fn line(&self, done: u64, elapsed: Duration) -> String {
-        let Self { doing, amount, .. } = self;
-        let Some(total) = self.total.filter(|total| (1..=*total).contains(&done)) else {
-            return format!("{doing}: {}", amount(done));
-        };
-        let seconds = (elapsed.as_secs_f64() * (total - done) as f64 / done as f64).ceil() as u64;
-        let left =
-            if seconds < 100 { format!("{seconds} s") } else { format!("{} min", seconds.div_ceil(60)) };
-        format!("{doing}: {} % of {}, {left} left", done * 100 / total, amount(total))
-    }
-
-    fn replace_line(&self, line: &str) {
-        if self.is_terminal && self.shown.load(Relaxed) > 0 {
-            replace_line(line);
-        }
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        self.clear();
-    }
-}
-
-/// A line that changes in a terminal, and is left out elsewhere. It disappears when it is dropped.
-#[derive(Debug, Default)]
-pub(super) struct StatusLine {
-    is_shown: bool,
-}
-
-impl StatusLine {
-    pub(super) fn show(&mut self, line: &str) {
-        self.is_shown = io::stderr().is_terminal();
-        if self.is_shown {
-            replace_line(line);
-        }
-    }
-}
-
-impl Drop for StatusLine {
-    fn drop(&mut self) {
-        if self.is_shown {
-            replace_line("");
-        }
-    }
-}
-
-#[allow(clippy::print_stderr, reason = "scripts read stdout")]
-fn replace_line(line: &str) {
-    eprint!("\r\x1b[K{line}");
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use super::*;
 
     #[test]
-    fn the_time_left_needs_a_total() {
-        let line = |total| Progress::of_bytes("reading", total).line(25 << 20, Duration::from_secs(10));
-        assert_eq!(line(Some(100 << 20)), "reading: 25 % of 100.0 MiB, 30 s left");
-        assert_eq!([line(None), line(Some(1))], ["reading: 25.0 MiB"; 2]);
+    fn bytes_are_counted_with_or_without_a_total() {
+        for total in [Some(10), None] {
+            let progress = Progress::of_bytes("reading", total);
+            io::copy(&mut progress.counting(&b"four"[..]), &mut io::sink()).unwrap();
+            assert_eq!((progress.0.position(), progress.0.length()), (4, total));
+        }
     }
 }
