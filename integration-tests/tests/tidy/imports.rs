@@ -1,6 +1,6 @@
 //! Which file of a crate imports from which, and the circles among them.
 //! A module and those inside it are one thing to Rust, so imports between them count for nothing. What a file only
-//! passes on (`pub use`) is looked up where it comes from. Paths in the code itself, outside of `use`, are not seen.
+//! passes on (`pub use`) is looked up where it comes from. Paths in the code count as imports, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +14,17 @@ type Imports = BTreeMap<Names, Vec<Names>>;
 /// Names that one import may be passed on by.
 const HOPS_MAX: usize = 8;
 
+/// What may form a circle.
+#[derive(Clone, Copy)]
+pub(crate) enum Unit {
+    /// Single files.
+    File,
+    /// The modules at the top of a crate, each with all files in its folder.
+    Folder,
+}
+
 /// Groups of modules of a crate that all reach each other by imports, each in order, as `a::b`.
-pub(crate) fn circles(files: &[&File]) -> Vec<Vec<String>> {
+pub(crate) fn circles(files: &[&File], unit: Unit) -> Vec<Vec<String>> {
     let modules: BTreeMap<Names, &File> =
         files.iter().filter_map(|file| Some((module(&file.path)?, *file))).collect();
     let imports: Imports = modules
@@ -25,8 +34,9 @@ pub(crate) fn circles(files: &[&File]) -> Vec<Vec<String>> {
             (module.clone(), paths.filter_map(|path| absolute(module, &path, &modules)).collect())
         })
         .collect();
+    let uses = uses(&imports, unit);
     let reached: BTreeMap<&Names, BTreeSet<&Names>> =
-        imports.keys().map(|module| (module, reach(module, &imports))).collect();
+        uses.keys().map(|module| (module, reach(module, &uses))).collect();
     let mut circles = Vec::new();
     let mut seen = BTreeSet::new();
     for (module, others) in reached.iter().filter(|(module, others)| others.contains(*module)) {
@@ -51,13 +61,28 @@ fn module(path: &str) -> Option<Names> {
     }
 }
 
-/// The modules that one reaches by imports.
-fn reach<'a>(from: &Names, imports: &'a Imports) -> BTreeSet<&'a Names> {
+/// The units that each unit imports from.
+fn uses(imports: &Imports, unit: Unit) -> Imports {
+    let unit_of = |module: &Names| match unit {
+        Unit::File => module.clone(),
+        Unit::Folder => module.iter().take(1).cloned().collect(),
+    };
+
+    let mut uses = Imports::new();
+    for module in imports.keys() {
+        let others = direct(module, imports).into_iter().map(unit_of);
+        uses.entry(unit_of(module)).or_default().extend(others.filter(|other| *other != unit_of(module)));
+    }
+    uses
+}
+
+/// The units that one reaches by imports.
+fn reach<'a>(from: &Names, uses: &'a Imports) -> BTreeSet<&'a Names> {
     let mut reached = BTreeSet::new();
-    let mut next = direct(from, imports);
+    let mut next: Vec<_> = uses[from].iter().collect();
     while let Some(module) = next.pop() {
         if reached.insert(module) {
-            next.extend(direct(module, imports));
+            next.extend(&uses[module]);
         }
     }
     reached
@@ -108,6 +133,7 @@ fn paths(text: &str) -> Vec<Names> {
     let mut paths = Vec::new();
     while let Some(line) = lines.next() {
         let Some(start) = without_visibility(line).strip_prefix("use ") else {
+            paths.extend(paths_in_code(line));
             continue;
         };
         let mut tree = start.to_owned();
@@ -120,6 +146,14 @@ fn paths(text: &str) -> Vec<Names> {
         expand(tree.trim_end_matches(';'), &[], &mut paths);
     }
     paths
+}
+
+/// The paths in a line that begin with `crate` or `super`.
+fn paths_in_code(line: &str) -> impl Iterator<Item = Names> {
+    without_visibility(line)
+        .split(|letter: char| !(letter.is_alphanumeric() || "_:$".contains(letter)))
+        .filter(|word| word.starts_with("crate::") || word.starts_with("super::"))
+        .map(|path| path.split("::").map(str::to_owned).collect())
 }
 
 fn without_visibility(line: &str) -> &str {
@@ -161,9 +195,13 @@ mod tests {
     use super::*;
 
     fn found(files: &[(&str, &str)]) -> Vec<Vec<String>> {
+        found_among(Unit::File, files)
+    }
+
+    fn found_among(unit: Unit, files: &[(&str, &str)]) -> Vec<Vec<String>> {
         let file = |(path, text): &(&str, &str)| File { path: format!("a/src/{path}"), text: (*text).into() };
         let files: Vec<_> = files.iter().map(file).collect();
-        circles(&files.iter().collect::<Vec<_>>())
+        circles(&files.iter().collect::<Vec<_>>(), unit)
     }
 
     #[test]
@@ -180,6 +218,27 @@ mod tests {
     fn a_circle_through_what_the_root_passes_on_is_found() {
         let lib = ("lib.rs", "mod b;\nmod c;\npub use b::B;\npub(crate) use self::c::C as D;\n");
         assert_eq!(found(&[lib, ("b.rs", "use crate::c;\n"), ("c.rs", "use crate::B;\n")]), [["b", "c"]]);
+    }
+
+    #[test]
+    fn a_circle_through_a_path_in_the_code_is_found() {
+        let c = ("c.rs", "fn run() {\n    start(crate::b::NAME);\n}\n");
+        assert_eq!(
+            found(&[("lib.rs", "mod b;\nmod c;\n"), ("b.rs", "use crate::c::run;\n"), c]),
+            [["b", "c"]]
+        );
+    }
+
+    #[test]
+    fn a_circle_through_a_file_in_a_folder_is_one_of_folders() {
+        let files = [
+            ("lib.rs", "mod b;\nmod c;\n"),
+            ("b.rs", "use crate::c::d::D;\n"),
+            ("c.rs", "mod d;\nuse crate::b::B;\n"),
+            ("c/d.rs", "struct D;\n"),
+        ];
+        assert_eq!(found(&files), [[""; 0]; 0]);
+        assert_eq!(found_among(Unit::Folder, &files), [["b", "c"]]);
     }
 
     #[test]

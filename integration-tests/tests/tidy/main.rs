@@ -18,7 +18,7 @@ mod spawners;
 
 use std::collections::BTreeMap;
 
-use crate::imports::circles;
+use crate::imports::{Unit, circles};
 use crate::sources::{File, files};
 
 /// Fails with all violations, one a line.
@@ -57,6 +57,19 @@ fn parameters_are_not_tuples() {
 
 #[test]
 fn files_do_not_import_each_other_in_circles() {
+    assert_none(&all_circles(Unit::File));
+}
+
+/// Modules that still import from each other's folders. This list may only shrink.
+const TANGLED_FOLDERS: &[&str] = &[];
+
+#[test]
+fn no_further_folders_import_each_other_in_circles() {
+    assert_eq!(all_circles(Unit::Folder), TANGLED_FOLDERS);
+}
+
+/// Each circle as its crate and its modules.
+fn all_circles(unit: Unit) -> Vec<String> {
     let files = files("rs");
     let mut crates = BTreeMap::<&str, Vec<&File>>::new();
     for file in files.iter().filter(|file| !file.is_test()) {
@@ -65,9 +78,7 @@ fn files_do_not_import_each_other_in_circles() {
         }
     }
     let found = crates.iter().flat_map(|(name, files)| {
-        circles(files)
-            .into_iter()
-            .map(move |circle| format!("{name}: these import each other: {}", circle.join(" ")))
+        circles(files, unit).into_iter().map(move |circle| format!("{name}: {}", circle.join(" ")))
     });
-    assert_none(&found.collect::<Vec<_>>());
+    found.collect()
 }
