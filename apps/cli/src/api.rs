@@ -365,7 +365,7 @@ impl Api {
     }
 }
 
-/// The server's message for a timeout, with advice. Release 0.6 gives neither that nor a continuation.
+/// The server's message for a timeout, with advice.
 pub(super) fn timeout_message(text: &str) -> String {
     format!("{}. Shorten the time range, or narrow the query", text.trim_end_matches('.'))
 }

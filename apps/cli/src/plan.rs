@@ -33,8 +33,7 @@ pub(super) async fn run(
     match rendered {
         // The usual advice for a 404 would doubt an endpoint that answers the query itself.
         Err(error) if error.is::<UnknownRoute>() => Err(anyhow!(
-            "{} does not show plans. If it is Tempo or an earlier release of Vivace, leave out --plan. \
-             Otherwise, check --endpoint or VIVACE_ENDPOINT.",
+            "{} does not show plans. If it is Tempo, leave out --plan. Otherwise, check --endpoint or VIVACE_ENDPOINT.",
             api.name
         )),
         rendered => rendered,

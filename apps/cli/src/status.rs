@@ -30,21 +30,11 @@ fn concerns(overview: &StatusOverview) -> Vec<String> {
     let mut concerns: Vec<_> =
         overview.problems.iter().map(|Problem { name, message }| format!("{name}: {message}")).collect();
 
-    let unowned = overview.partitions.iter().filter(|partition| partition.owner.is_none()).count();
-    if unowned > 0 && !reports_unowned_partitions(overview) {
-        concerns.push(format!("No ingester is known for {}.", counted(unowned, "partition")));
-    }
     concerns.extend(overview.disk.iter().filter_map(|disk| disk.warning.clone()));
 
     let refused = overview.refused_senders.iter().filter(|senders| !senders.harmless);
     concerns.extend(refused.map(|senders| format!("{} {}", senders.summary, senders.remedy)));
     concerns
-}
-
-/// From release 0.7 on, the server decides whether they are a problem, since it knows that an ingester is starting.
-fn reports_unowned_partitions(overview: &StatusOverview) -> bool {
-    let numbers: Vec<u32> = overview.version.split('.').map_while(|number| number.parse().ok()).collect();
-    numbers[..] >= [0, 7][..]
 }
 
 fn draw(overview: &StatusOverview, terminal: Terminal) -> String {
@@ -114,19 +104,8 @@ mod tests {
     }
 
     #[test]
-    fn only_an_earlier_server_leaves_unowned_partitions_to_the_client() {
-        for (version, is_problem) in [("0.6.0", true), ("0.7.0", false), ("0.10.1", false)] {
-            let text = drawn(json!({"version": version, "partitions": [{}]}));
-            assert_eq!(text.contains("No ingester"), is_problem, "{text}");
-        }
-    }
-
-    #[test]
     fn problems_come_first() {
         let text = drawn(json!({"problems": [{"name": "store", "message": "down"}], "partitions": [{}]}));
-        assert!(
-            text.starts_with("2 problems:\n● store: down\n● No ingester is known for 1 partition."),
-            "{text}"
-        );
+        assert!(text.starts_with("1 problem:\n● store: down\nVivace"), "{text}");
     }
 }

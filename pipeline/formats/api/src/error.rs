@@ -11,7 +11,7 @@ pub enum ApiError {
     /// The server cannot be reached, the connection broke, or the request timed out.
     #[error("failed to request {path}")]
     Transport { path: String, source: reqwest::Error },
-    /// The server returned an error. Tempo, proxies and earlier releases send no `code`.
+    /// The server returned an error. Tempo and proxies send no `code`.
     #[error("{path} answered {status}: {text:.500}")]
     Refused { path: String, status: StatusCode, code: Option<String>, text: String },
     /// The client's login is missing, unreadable or has ended. Sending the request again does not help.

@@ -1,7 +1,7 @@
 //! The messages of the HTTP API, and its client, for the terminal, the prober, tests and benchmarks.
 //! Owns: building requests, reading responses into types, errors, and writing spans as JSON.
 //! Does not own: TLS and credentials, which come with the caller's HTTP client; retries; what to advise users.
-//! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo and other releases can be read.
+//! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo's responses can be read, too.
 //!
 //! The comments of types with `JsonSchema` are their descriptions in the OpenAPI document. That describes what the
 //! server writes, so `!default` keeps the defaults of readers out of it.
@@ -27,6 +27,7 @@ pub mod plan;
 pub mod resolve;
 mod response;
 pub mod saved;
+pub mod sentence;
 pub mod status;
 mod suggestion;
 pub mod table;

@@ -21,7 +21,7 @@ pub use self::series::{
 };
 pub use self::tags::{JobMetrics, TagNamesV1, TagNamesV2, TagScope, TagValue, TagValuesV1, TagValuesV2};
 use crate::suggestion::Suggestion;
-use crate::value::{Number, is_default, sort_required};
+use crate::value::{Number, is_default};
 
 /// The service name of a trace that lacks its root span.
 pub const NO_ROOT: &str = "<root span not yet received>";
@@ -37,7 +37,7 @@ pub const NO_TRACE_ADVICE: &str = "check that the id has all its digits, and the
 /// What a query has read, and its progress.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 pub struct SearchMetrics {
     /// The traces that were read.
     #[serde(skip_serializing_if = "is_default")]
@@ -106,7 +106,7 @@ pub struct MatchingSpan {
 /// What an outline says about the whole trace.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 pub struct OutlineSummary {
     /// The version of the format.
     pub version: u32,

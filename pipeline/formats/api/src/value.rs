@@ -17,7 +17,7 @@ use vivace_proto::otlp::common as otlp;
 /// An attribute or a label.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 pub struct KeyValue {
     /// Its name, unless that is empty.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -30,7 +30,7 @@ pub struct KeyValue {
 /// A value. It has at most one field.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 struct AnyValue {
     /// A string.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,7 +61,7 @@ struct AnyValue {
 /// A list of values.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 struct ArrayValue {
     /// Its elements.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -71,7 +71,7 @@ struct ArrayValue {
 /// A map of values.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 struct KeyValueList {
     /// Its entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -147,13 +147,6 @@ impl JsonSchema for Double {
 /// For `#[serde(skip_serializing_if)]`: protobuf's JSON leaves out 0 and false.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
-}
-
-/// For `#[schemars(transform)]`: lists the required fields by name, also if there are none, as released documents do.
-pub(crate) fn sort_required(schema: &mut Schema) {
-    let mut names = schema.get("required").and_then(Json::as_array).cloned().unwrap_or_default();
-    names.sort_by_key(Json::to_string);
-    schema.insert("required".to_owned(), names.into());
 }
 
 impl From<otlp::KeyValue> for KeyValue {

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Advice, SearchMetrics};
-use crate::value::{KeyValue, Number, is_default, sort_required};
+use crate::value::{KeyValue, Number, is_default};
 
 /// The traces that a search has found.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -34,7 +34,7 @@ pub enum SearchLine {
 /// The whole answer of a search so far. It replaces the previous line.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 pub struct SearchProgress {
     /// They are in the requested order.
     pub traces: Vec<Trace>,
@@ -87,7 +87,7 @@ pub struct SearchError {
 /// A trace that a search has found.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, rename = "FoundTrace", transform = sort_required)]
+#[schemars(!default, rename = "FoundTrace")]
 pub struct Trace {
     /// Its id, in hex without leading zeros.
     #[serde(rename = "traceID", skip_serializing_if = "String::is_empty")]
@@ -118,7 +118,7 @@ pub struct Trace {
     /// have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<FoundRequest>,
-    /// One of `spanSets`, for old clients.
+    /// One of `spanSets`, for old clients of Tempo.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub span_set: Option<Spanset>,
     /// The spans that match.
@@ -212,7 +212,7 @@ pub struct Span {
 /// The spans of one service in a trace.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, rename = "ServiceStats", transform = sort_required)]
+#[schemars(!default, rename = "ServiceStats")]
 pub struct Stats {
     /// The number of spans.
     #[serde(skip_serializing_if = "is_default")]

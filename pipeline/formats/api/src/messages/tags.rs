@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::value::{Number, is_default, sort_required};
+use crate::value::{Number, is_default};
 
 /// The names of attributes.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -77,7 +77,7 @@ pub struct TagValue {
 /// What the jobs of a query have read, and their progress.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[schemars(!default, transform = sort_required)]
+#[schemars(!default)]
 pub struct JobMetrics {
     /// The bytes that were read.
     #[serde(skip_serializing_if = "is_default")]
