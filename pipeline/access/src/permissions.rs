@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use prometheus_client::encoding::EncodeLabelValue;
 use serde::{Deserialize, Serialize};
 use vivace_model::{TenantId, named_enum};
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 /// In place of a list of tenants: every tenant. In a list it is the name of one.
 pub(crate) const ALL: &str = "all";

@@ -13,7 +13,7 @@ use vivace_ledger::{EntryBody, Proposal};
 use vivace_memory::{Governor, Part};
 use vivace_model::{ByteSize, Partition};
 use vivace_query::{GapLabels, RemoteLabels};
-use vivace_traceql::VisibleSpans;
+use vivace_traceql_evaluation::VisibleSpans;
 
 use super::{NEW, OLD, Old, UNTIL, filled, path, trace_of};
 use crate::Config;
