@@ -13,7 +13,7 @@ use object_store::{ObjectMeta, ObjectStore};
 use serde::Serialize;
 use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
 use vivace_compaction::{Compaction, CompactionInput, CompactionLimits, compact};
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{Clock, Offset, OffsetRange, Partition, Sharding, SystemClock, TenantId};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
@@ -49,9 +49,6 @@ pub struct Merges {
     /// Put every third request into the next block, so that all row groups share traces with another block.
     #[arg(long)]
     scattered: bool,
-    /// Write row groups that are ranges of trace ids, not slices of time.
-    #[arg(long)]
-    by_id: bool,
 }
 
 /// The cost of merging some blocks.
@@ -75,12 +72,11 @@ impl Merges {
     /// # Errors
     /// When the folder cannot be written, or merging fails.
     pub async fn run(&self) -> Result<String> {
-        let layout = if self.by_id { BlockLayout::ById } else { BlockLayout::ByTime };
         if self.keep {
-            return Ok(serde_json::to_string_pretty(&merging(&self.data, self.rounds, layout).await?)? + "\n");
+            return Ok(serde_json::to_string_pretty(&merging(&self.data, self.rounds).await?)? + "\n");
         }
         fresh(&self.data)?;
-        self.write_inputs(layout)?;
+        self.write_inputs()?;
         // Making the blocks takes more memory than merging them, so another process merges.
         let mut again = Command::new(std::env::current_exe()?);
         let output =
@@ -90,7 +86,7 @@ impl Merges {
     }
 
     /// Cuts one stream of requests into blocks, as an ingester does: some traces cross each border.
-    fn write_inputs(&self, layout: BlockLayout) -> Result<()> {
+    fn write_inputs(&self) -> Result<()> {
         let folder = self.data.join(INPUTS);
         std::fs::create_dir_all(&folder)?;
         let (config, mut seen) = (BlockConfig::default(), DuplicateFilter::new(1));
@@ -105,7 +101,7 @@ impl Merges {
             }
         }
         for (number, block) in blocks.into_iter().filter(|block| !block.is_empty()).enumerate() {
-            let file = write_block(&block.seal(layout), &description(), &config)?;
+            let file = write_block(&block.seal(), &description(), &config)?;
             std::fs::write(folder.join(format!("{number:06}")), file)?;
         }
         Ok(())
@@ -113,7 +109,7 @@ impl Merges {
 }
 
 /// Merges the blocks of the folder repeatedly. Memory is that of the whole process.
-async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Result<MergeReport> {
+async fn merging(folder: &FilePath, rounds: usize) -> Result<MergeReport> {
     let store: Arc<dyn ObjectStore> = Arc::new(LocalFileSystem::new_with_prefix(folder)?);
     let listed: Vec<_> = store.list(Some(&Path::from(INPUTS))).try_collect().await?;
     let input = |meta: &ObjectMeta| CompactionInput { path: meta.location.clone(), file_bytes: meta.size };
@@ -126,7 +122,6 @@ async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Resul
     for _ in 0..rounds {
         let reader = BlockReader::new(Arc::clone(&store), ReaderConfig::default(), Metrics::default());
         let limits = CompactionLimits {
-            input_rows_max: 300_000,
             trace_rows_max: 500_000,
             group_bytes_max: 64 << 20,
             file_bytes_max: 256 << 20,
@@ -134,7 +129,6 @@ async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Resul
         let (inputs, config) = (inputs.clone(), BlockConfig::default());
         let job = Compaction {
             elsewhere: Arc::default(),
-            layout,
             inputs,
             description: description(),
             config,

@@ -69,7 +69,6 @@ impl Host for LocalHost<'_> {
         let dependencies = Dependencies {
             log,
             store: Arc::clone(&bucket.store),
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock: Arc::clone(&bucket.clock),
             random: Arc::new(Random::from_system()),
             memory,

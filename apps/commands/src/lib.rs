@@ -12,7 +12,6 @@ mod backup_folder;
 mod blocks;
 mod disk_limit;
 mod host;
-mod layout;
 mod location;
 mod moving;
 mod open;
@@ -62,10 +61,6 @@ pub enum Command {
     ///
     /// Spans of the last minutes are not in blocks yet.
     Blocks(blocks::Arguments),
-    /// Shows or switches the layout of new blocks: by time, or by trace id for earlier versions.
-    ///
-    /// Merges and redactions write new blocks, too.
-    Layout(layout::Arguments),
     /// Rebuilds blocks from the topic and switches readers to them.
     ///
     /// The old blocks stay until they are discarded.
@@ -103,7 +98,6 @@ pub async fn run(command: Command, settings: &CommandSettings) -> Result<ExitCod
             Box::pin(moving::run(&arguments, settings)).await.map(|()| ExitCode::SUCCESS)
         }
         Command::Blocks(arguments) => blocks::run(&arguments, settings).await.map(|()| ExitCode::SUCCESS),
-        Command::Layout(arguments) => layout::run(&arguments, settings).await.map(|()| ExitCode::SUCCESS),
         Command::Replay(arguments) => replay::run(&arguments, settings).await,
         Command::Redact(arguments) => redact::run(&arguments, settings).await.map(|()| ExitCode::SUCCESS),
         Command::Retention(arguments) => {

@@ -242,7 +242,7 @@ fn report(partition: Partition, outcome: RepairOutcome, dry_run: bool) -> Result
             print(&format!("partition {partition}: nothing was ingested of it yet, so it needs no change\n"))
         }
         RepairOutcome::Salvaged { chain, restored } => {
-            for file in restored {
+            if let Some(file) = restored {
                 print(&format!("{file} was restored\n"))?;
             }
             report_salvaged(partition, chain, dry_run)

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use vivace_access::{Access, Port};
 use vivace_commands::{make_folders_private, require_writable};
 use vivace_distributor::{Receiver, SenderRefusals};
-use vivace_ledger::{LayoutKeeper, LedgerMemory};
+use vivace_ledger::LedgerMemory;
 use vivace_memory::{Governor, MemoryCollector};
 use vivace_model::SystemClock;
 use vivace_proto::owners::LOCAL_ADDRESS;
@@ -111,7 +111,6 @@ impl Process {
             written_partitions,
             store,
             queries_store,
-            layout: LayoutKeeper::default(),
             clock: Arc::new(SystemClock),
             registry,
             readiness,

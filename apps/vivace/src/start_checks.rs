@@ -99,7 +99,6 @@ pub(crate) async fn before_gates(wiring: &mut Wiring, has_answered: bool) -> Res
     };
 
     let gates = wiring.gates.clone();
-    let layout = wiring.layout.clone();
     let host = host_name();
     let check = move |shutdown: CancellationToken| async move {
         if !gates.started.pass(&shutdown).await {
@@ -119,7 +118,7 @@ pub(crate) async fn before_gates(wiring: &mut Wiring, has_answered: bool) -> Res
         }
 
         // This marks the bucket as used, which would pass for a proof while it has no claim.
-        let checks = check_store(Arc::clone(&admission.site.bucket.store), layout, is_fit, shutdown);
+        let checks = check_store(Arc::clone(&admission.site.bucket.store), is_fit, shutdown);
         tokio::select! {
             checked = Box::pin(checks) => checked,
             () = Box::pin(answer_roll_calls(&admission.site, &host)), if answers_roll_calls => Ok(()),

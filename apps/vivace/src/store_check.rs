@@ -10,8 +10,8 @@ use object_store::memory::InMemory;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
-use vivace_ledger::{LayoutKeeper, ledger_folder, write_blocks_readme};
-use vivace_model::{Backoff, Random, causes};
+use vivace_ledger::{ledger_folder, write_blocks_readme};
+use vivace_model::{Random, causes};
 use vivace_runtime::{Dependency, Readiness, SharedRegistry, Supervisor};
 use vivace_storage::{MonitoredStore, StoreHealth, StoreRequests, check_conditional_writes, lasting_problem};
 
@@ -87,27 +87,21 @@ pub(crate) async fn refuse_unfit(store: &dyn ObjectStore) -> Result<bool> {
     }
 }
 
-/// Makes up for [`refuse_unfit`] unless the store `is_fit`, gives a new bucket its layout, writes blocks/README.txt,
-/// and waits for `shutdown`.
+/// Makes up for [`refuse_unfit`] unless the store `is_fit`, writes blocks/README.txt, and waits for `shutdown`.
 ///
 /// # Errors
 /// As [`refuse_unfit`].
 pub(crate) async fn check_store(
     store: Arc<dyn ObjectStore>,
-    layout: LayoutKeeper,
     is_fit: bool,
     shutdown: CancellationToken,
 ) -> Result<()> {
     let check = async {
-        let random = Random::from_system();
         if !is_fit {
+            let random = Random::from_system();
             check_conditional_writes(store.as_ref(), &random).await.map_err(anyhow::Error::msg)?;
         }
         // The README marks a bucket as used, so it comes last.
-        let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_mins(5));
-        while !layout.initialize(&store).await {
-            tokio::time::sleep(pauses.next_with_jitter(&random)).await;
-        }
         write_blocks_readme(store.as_ref()).await;
         anyhow::Ok(())
     };
@@ -161,7 +155,7 @@ mod tests {
             }
             shutdown.cancel();
         };
-        tokio::join!(check_store(Arc::clone(store), LayoutKeeper::default(), false, shutdown.clone()), stop).0
+        tokio::join!(check_store(Arc::clone(store), false, shutdown.clone()), stop).0
     }
 
     #[tokio::test]
@@ -172,8 +166,6 @@ mod tests {
         }
         let left = store.list_with_delimiter(Some(&Path::from(CHECK_FOLDER))).await.unwrap();
         assert_eq!(left.objects.len(), 0);
-        let layout = vivace_ledger::LayoutFile::new(store).read().await.unwrap();
-        assert_eq!(layout, Some(vivace_model::block::BlockLayout::ByTime));
     }
 
     /// As SeaweedFS 4.09 does, the server refuses writers only if the file was there before they began.
@@ -193,8 +185,7 @@ mod tests {
         });
         let starts = async {
             for _ in 0..2 {
-                let check =
-                    check_store(Arc::clone(&store), LayoutKeeper::default(), false, CancellationToken::new());
+                let check = check_store(Arc::clone(&store), false, CancellationToken::new());
                 let refused = check.await.unwrap_err();
                 assert!(refused.to_string().contains("If-None-Match"), "{refused}");
             }
@@ -270,10 +261,7 @@ mod tests {
             }
         });
         let check = async {
-            let error = check_store(store, LayoutKeeper::default(), false, CancellationToken::new())
-                .await
-                .unwrap_err()
-                .to_string();
+            let error = check_store(store, false, CancellationToken::new()).await.unwrap_err().to_string();
             assert!(error.contains("If-None-Match"), "{error}");
             assert!(requests.load(Ordering::Relaxed) >= 2 * CHECK_WRITERS);
         };
@@ -291,7 +279,7 @@ mod tests {
             let server = Router::new().fallback(async move || refusal(status, code));
             let error = tokio::select! {
                 served = async { axum::serve(listener, server).await } => panic!("no store: {served:?}"),
-                checked = check_store(store, LayoutKeeper::default(), false, CancellationToken::new()) => checked.unwrap_err().to_string(),
+                checked = check_store(store, false, CancellationToken::new()) => checked.unwrap_err().to_string(),
             };
             assert!(error.contains("If-None-Match") && error.contains(status.as_str()), "{error}");
         }

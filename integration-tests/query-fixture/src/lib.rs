@@ -37,7 +37,7 @@ use vivace_doubles::log::{MemoryHandle, MemoryLog};
 use vivace_ledger::{BlockMeta, Chain, EntryBody, PartitionState, Proposal, ViewKeeper};
 use vivace_log::{NewRecord, Retention, SharedLog, TopicSpec};
 use vivace_memory::Governor;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{
     BlockId, ByteSize, Clock, Limits, ManualClock, Offset, OffsetRange, Partition, Random, Sharding,
     TenantId, UnixNanos, partition_of,
@@ -320,7 +320,7 @@ impl Fixture {
     pub async fn store_block(&self, description: BlockDescription, traces: &TracesData) -> BlockMeta {
         let mut open = OpenBlock::new(description.tenant.clone(), &self.block_config);
         open.append(&traces.encode_to_vec(), &mut DuplicateFilter::new(1));
-        let sealed = open.seal(BlockLayout::ByTime);
+        let sealed = open.seal();
 
         let file: Bytes = write_block(&sealed, &description, &self.block_config).unwrap();
         let mut random = [0; 10];

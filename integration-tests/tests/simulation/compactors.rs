@@ -81,7 +81,6 @@ impl Compactors {
         let dependencies = Dependencies {
             log: world.shared_log(),
             store: world.shared_store(),
-            layout: vivace_ledger::LayoutKeeper::default(),
             store_clock: StoreClock::Ours,
             clock,
             random: Arc::new(Random::seeded(world.plan.seed ^ (self.lives << 48))),

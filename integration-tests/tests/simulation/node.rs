@@ -88,7 +88,6 @@ impl Node {
         let dependencies = Dependencies {
             log: Arc::new(log),
             store: world.shared_store(),
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock: Arc::<MachineClock>::clone(&self.clock),
             random: Arc::new(random),
             memory: Governor::unlimited(),

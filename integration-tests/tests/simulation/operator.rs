@@ -140,7 +140,6 @@ impl Operator {
         let dependencies = Dependencies {
             log: LaggingLog::prompt(world, Reads::Replay),
             store: world.shared_store(),
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock: Arc::<crate::world::SimulatedClock>::clone(&world.clock),
             random: Arc::new(Random::seeded(world.plan.seed ^ (self.commands << 44))),
             memory: Governor::unlimited(),

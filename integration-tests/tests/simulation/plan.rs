@@ -55,8 +55,6 @@ pub(crate) struct Plan {
     pub(crate) skews: bool,
     /// Whether steps of ingesters panic.
     pub(crate) panics: bool,
-    /// When the bucket is switched to blocks by time, as a share of the storm; none: never.
-    pub(crate) switch: Option<f64>,
     /// The sabotage, if any.
     pub(crate) sabotage: Option<Sabotage>,
 }
@@ -145,7 +143,6 @@ impl Plan {
             damages,
             ignores_conditions: happens("conditions", 0.4),
             skews: true,
-            switch: [Some(0.0), Some(0.3), None][seed as usize % 3],
             replays,
             discards,
             redacts,
@@ -174,7 +171,6 @@ fn compactor(seed: u64) -> vivace_compactor::Config {
         inputs_max: usize::try_from(one_of(&[2, 3, 8])).unwrap_or(2),
         levels_max: u32::try_from(one_of(&[2, 5, 20])).unwrap_or(2),
         block_bytes_max: ByteSize::kib(one_of(&[8, 64, 1_000])),
-        input_rows_max: usize::try_from(one_of(&[3, 50, 10_000])).unwrap_or(3),
         settle_after: Duration::from_secs(one_of(&[2, 3_600])),
         look_every: Duration::from_millis(one_of(&[700, 5_000])),
         grace: Duration::from_secs(one_of(&[1, 10, 2_400, 2_400])),

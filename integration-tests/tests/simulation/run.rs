@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use vivace_ledger::LayoutFile;
 use vivace_log::Log;
 use vivace_model::Offset;
-use vivace_model::block::BlockLayout;
 
 use crate::audit::{audit, audit_as_operators};
 use crate::chaos::Chaos;
@@ -209,7 +207,6 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     let (mut chaos, mut operator) = (Chaos::new(world), Operator::new(world));
     let (.., damaged, compared, ignored_conditions) = tokio::join!(
         biased;
-        switch(world),
         chaos.run(&mut nodes, end),
         Box::pin(operator.run(end)),
         damage_digests(world, end),
@@ -247,17 +244,6 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     outcome.failed += tally.failed;
     outcome.journal = world.journal.text();
     outcome
-}
-
-/// Switches the bucket, which has the files of an earlier use. Processes follow one by one, so layouts mix.
-pub(crate) async fn switch(world: &World) {
-    let Some(share) = world.plan.switch else { return };
-    if share > 0.0 {
-        sleep(world.plan.storm.mul_f64(share)).await;
-    }
-    world.journal.note(format_args!("the bucket is switched"));
-    let file = LayoutFile::new(Arc::clone(world.store.inner()));
-    file.write(BlockLayout::ByTime).await.expect("the true store answers");
 }
 
 /// After the faults: everything is stored, every process is ready, and every result is exact.

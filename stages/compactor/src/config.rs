@@ -30,9 +30,6 @@ settings! {
         /// Concurrent merges, and concurrent digest builds. A partition's small merges count as one.
         #[unit = "merges"]
         merges_max: usize = 1,
-        /// Spans of the inputs that a merge looks ahead to. Each takes 60 bytes, besides its compressed row group.
-        #[unit = "spans"]
-        input_rows_max: usize = 300_000,
         /// Merge traces with more spans than this in parts. Other traces are in memory completely.
         #[unit = "spans"]
         trace_rows_max: usize = 500_000,
@@ -84,7 +81,6 @@ impl Config {
         check(self.block_bytes_max.0 > 0, "BLOCK_BYTES_MAX", "must be more than 0")?;
         check((1..=64).contains(&self.levels_max), "LEVELS_MAX", "must be from 1 to 64")?;
         check((1..=64).contains(&self.merges_max), "MERGES_MAX", "must be from 1 to 64")?;
-        check(self.input_rows_max > 0, "INPUT_ROWS_MAX", "must be at least 1")?;
         check(self.trace_rows_max > 0, "TRACE_ROWS_MAX", "must be at least 1")?;
         check(!self.look_every.is_zero(), "LOOK_EVERY", "must be more than 0")?;
         let keys = self.counted_keys();
@@ -141,7 +137,6 @@ impl Config {
 
     pub(crate) const fn limits(&self, group_bytes_max: usize) -> CompactionLimits {
         CompactionLimits {
-            input_rows_max: self.input_rows_max,
             trace_rows_max: self.trace_rows_max,
             group_bytes_max,
             file_bytes_max: self.block_bytes_max.0,

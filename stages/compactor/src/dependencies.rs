@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use object_store::ObjectStore;
-use vivace_ledger::LayoutKeeper;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits};
@@ -18,8 +17,6 @@ pub struct Dependencies {
     pub log: SharedLog,
     /// Object store of blocks and ledger.
     pub store: Arc<dyn ObjectStore>,
-    /// The layout in which the bucket wants its blocks.
-    pub layout: LayoutKeeper,
     /// The clock behind the store's timestamps.
     pub store_clock: StoreClock,
     /// The clock.

@@ -217,13 +217,10 @@ fn are_live(blocks: &[Arc<BlockMeta>], state: &PartitionState) -> bool {
 }
 
 fn compacted(merged: &[WrittenOutputs]) -> EntryBody {
-    // Earlier releases refuse a compaction that leaves no block, unless spans have expired.
-    let as_expired =
-        |merge: &WrittenOutputs| if merge.outputs.is_empty() { merge.outcome.duplicates } else { 0 };
     EntryBody::Compacted {
         inputs: merged.iter().flat_map(|merge| &merge.inputs).map(|block| block.id).collect(),
         outputs: merged.iter().flat_map(|merge| &merge.outputs).cloned().collect(),
-        duplicates: merged.iter().map(|merge| merge.outcome.duplicates - as_expired(merge)).sum(),
-        expired: merged.iter().map(|merge| merge.outcome.dropped + as_expired(merge)).sum(),
+        duplicates: merged.iter().map(|merge| merge.outcome.duplicates).sum(),
+        expired: merged.iter().map(|merge| merge.outcome.dropped).sum(),
     }
 }

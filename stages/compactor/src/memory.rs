@@ -10,9 +10,9 @@ use vivace_ledger::BlockMeta;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_spans::slices::Size;
 
-/// Memory of a row in the look-ahead: id, times and position.
-const AHEAD_ROW_BYTES: usize = 68;
-/// Memory of a trace in the plan of a compaction by time, which has no look-ahead.
+/// Memory of a row whose keys are decoded: ids, times and position.
+const KEY_ROW_BYTES: usize = 68;
+/// Memory of a trace in the plan of a compaction. Rows are loaded only after planning.
 const PLANNED_TRACE_BYTES: usize = 64;
 /// Memory for rewriting ordinary rows, as a multiple of their size in a file. It stands in until the footers are read.
 pub(crate) const DECODED_TIMES: usize = 16;
@@ -55,26 +55,21 @@ pub(crate) struct CompactionPermits {
 }
 
 /// Reduces the number of inputs to two if needed, then the size of row groups.
-pub(crate) fn fit(
-    memory: &Governor,
-    inputs: &[Arc<BlockMeta>],
-    group_rows: usize,
-    ahead_rows: usize,
-) -> Fitted {
+pub(crate) fn fit(memory: &Governor, inputs: &[Arc<BlockMeta>], group_rows: usize) -> Fitted {
     let decode_max = memory.most_patiently(Part::Decode);
     let encode_max = memory.most(Part::Encode);
-    let mut fitted = need(inputs, group_rows, ahead_rows);
+    let mut fitted = need(inputs, group_rows);
     while fitted.decode > decode_max && fitted.inputs > 2 {
-        fitted = need(&inputs[..fitted.inputs - 1], group_rows, ahead_rows);
+        fitted = need(&inputs[..fitted.inputs - 1], group_rows);
     }
     while (fitted.decode > decode_max || fitted.encode > encode_max) && fitted.group_rows > GROUP_ROWS_MIN {
-        fitted = need(&inputs[..fitted.inputs], fitted.group_rows / 2, ahead_rows);
+        fitted = need(&inputs[..fitted.inputs], fitted.group_rows / 2);
     }
     // A compaction above the ceiling runs alone.
     Fitted { decode: fitted.decode.min(decode_max), encode: fitted.encode.min(encode_max), ..fitted }
 }
 
-fn need(inputs: &[Arc<BlockMeta>], group_rows: usize, ahead_rows: usize) -> Fitted {
+fn need(inputs: &[Arc<BlockMeta>], group_rows: usize) -> Fitted {
     let row_bytes = |block: &BlockMeta| size(block.bytes).div_ceil(size(block.rows).max(1));
     // A row group of each input, and the next one while rows of both are needed.
     let stored = |block: &Arc<BlockMeta>| {
@@ -86,10 +81,10 @@ fn need(inputs: &[Arc<BlockMeta>], group_rows: usize, ahead_rows: usize) -> Fitt
     let widest = inputs.iter().map(|block| row_bytes(block)).max().unwrap_or(0);
     let group = group_rows.min(rows).saturating_mul(widest);
     let traces = inputs.iter().map(|block| size(block.traces)).fold(0, usize::saturating_add);
-    let ahead = ahead_rows.min(rows).saturating_mul(AHEAD_ROW_BYTES);
-    let ahead = ahead.max(traces.saturating_mul(PLANNED_TRACE_BYTES));
+    let keys = (2 * group_rows).min(rows).saturating_mul(KEY_ROW_BYTES);
+    let keys = keys.max(traces.saturating_mul(PLANNED_TRACE_BYTES));
     let bytes = inputs.iter().map(|block| size(block.bytes)).fold(0, usize::saturating_add);
-    let undecoded = stored.saturating_add(ahead);
+    let undecoded = stored.saturating_add(keys);
     Fitted {
         inputs: inputs.len(),
         group_rows,
@@ -176,21 +171,21 @@ mod tests {
 
     #[test]
     fn a_common_merge_fits_into_the_memory_of_a_compactor() {
-        let fitted = fit(&memory(480, 64), &blocks(32), 131_072, 300_000);
+        let fitted = fit(&memory(480, 64), &blocks(32), 131_072);
         assert_eq!((fitted.inputs, fitted.group_rows), (32, 131_072));
         assert!((200 * MIB..480 * MIB).contains(&fitted.decode), "{fitted:?}");
     }
 
     #[test]
     fn less_memory_means_fewer_inputs_and_then_smaller_row_groups() {
-        let fitted = fit(&memory(200, 64), &blocks(32), 131_072, 300_000);
+        let fitted = fit(&memory(200, 64), &blocks(32), 131_072);
         assert!((4..32).contains(&fitted.inputs) && fitted.group_rows == 131_072, "{fitted:?}");
         assert!(fitted.decode <= 200 * MIB);
-        let fitted = fit(&memory(60, 64), &blocks(32), 131_072, 300_000);
+        let fitted = fit(&memory(60, 64), &blocks(32), 131_072);
         assert!(fitted.inputs == 2 && fitted.group_rows < 131_072, "{fitted:?}");
-        let fitted = fit(&memory(1, 1), &blocks(32), 131_072, 300_000);
+        let fitted = fit(&memory(1, 1), &blocks(32), 131_072);
         assert_eq!((fitted.inputs, fitted.decode, fitted.encode), (2, MIB, MIB), "it is tried nevertheless");
-        assert_eq!(fit(&memory(1, 1), &blocks(1), 131_072, 300_000).inputs, 1);
+        assert_eq!(fit(&memory(1, 1), &blocks(1), 131_072).inputs, 1);
     }
 
     #[test]
@@ -200,7 +195,7 @@ mod tests {
 
         for (decode_mib, group_mib) in [(480, 64), (200, 35)] {
             let memory = memory(decode_mib, 64);
-            let fitted = fit(&memory, &blocks(4), 131_072, 300_000);
+            let fitted = fit(&memory, &blocks(4), 131_072);
             let group_bytes = fitted.group_bytes(&memory);
             assert!(group_bytes / MIB >= group_mib, "{group_bytes}");
             assert_eq!(fitted.for_decoded(&ordinary, group_bytes, &memory), fitted);
@@ -214,7 +209,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn two_merges_that_do_not_fit_together_follow_each_other() {
         let memory = memory(480, 64);
-        let fitted = fit(&memory, &blocks(32), 131_072, 300_000);
+        let fitted = fit(&memory, &blocks(32), 131_072);
         let first = fitted.reserve(&memory).await;
         let mut second = Box::pin(fitted.reserve(&memory));
         assert!(futures::poll!(&mut second).is_pending());

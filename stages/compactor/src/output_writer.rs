@@ -64,9 +64,8 @@ impl<'a> OutputWriter<'a> {
         blocks: &[Arc<BlockMeta>],
         stop: &CancellationToken,
     ) -> Result<Option<WrittenOutputs>, JobError> {
-        let Shared { block, config, dependencies, .. } = self.shared;
-        let fitted =
-            memory::fit(&dependencies.memory, blocks, block.row_group_rows_max, config.input_rows_max);
+        let Shared { block, dependencies, .. } = self.shared;
+        let fitted = memory::fit(&dependencies.memory, blocks, block.row_group_rows_max);
         let (inputs, now, started) = (&blocks[..fitted.inputs], dependencies.clock.now(), Instant::now());
         let retention = self.shared.retention.in_force(&inputs[0].tenant);
         let kept_minutes = retention.kept_minutes();
@@ -114,7 +113,6 @@ impl<'a> OutputWriter<'a> {
         let shared = self.shared;
         let poisons = |block: &Arc<BlockMeta>| fail_points::MERGING.poisons(block.id.to_string().as_bytes());
         fail_points::MERGING.panic_if(inputs.iter().any(poisons));
-        let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
         let governor = &shared.dependencies.memory;
         let mut permits = fitted.reserve(governor).await;
         let input = |block: &Arc<BlockMeta>| CompactionInput { path: block.path(), file_bytes: block.bytes };
@@ -137,7 +135,6 @@ impl<'a> OutputWriter<'a> {
         scans.truncate(copies.inputs);
         files.truncate(copies.inputs);
         let job = Compaction {
-            layout,
             inputs: files,
             description: description(&inputs[..copies.inputs], now),
             config: BlockConfig { row_group_rows_max: fitted.group_rows, ..shared.block.clone() },

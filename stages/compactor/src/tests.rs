@@ -5,7 +5,6 @@ mod digests;
 mod fixture;
 mod holds;
 mod ignored_conditions;
-mod layouts;
 mod memory;
 mod panics;
 mod races;

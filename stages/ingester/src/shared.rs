@@ -6,7 +6,6 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use tracing::{debug, warn};
 use vivace_block_builder::{BlockBuilder, RecentBuffers, RetryObserver};
-use vivace_ledger::LayoutKeeper;
 use vivace_log::{Commits, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
 use vivace_model::{Clock, Partition, Random, causes};
@@ -24,8 +23,6 @@ pub struct Dependencies {
     pub log: SharedLog,
     /// Object store of blocks and ledger.
     pub store: Arc<dyn ObjectStore>,
-    /// The layout in which the bucket wants its blocks.
-    pub layout: LayoutKeeper,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Random numbers.
@@ -48,7 +45,6 @@ impl Dependencies {
         vivace_block_builder::Dependencies {
             log: Arc::clone(&self.log),
             store: Arc::clone(&self.store),
-            layout: self.layout.clone(),
             clock: Arc::clone(&self.clock),
             random: Arc::clone(&self.random),
             memory: Arc::clone(&self.memory),

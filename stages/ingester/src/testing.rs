@@ -320,7 +320,6 @@ impl RigParts<'_> {
         Dependencies {
             log: Arc::<MemoryLog>::clone(self.log),
             store: Arc::new(self.store.clone()),
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock: Arc::<ManualClock>::clone(self.clock),
             random: Arc::new(Random::seeded(PROCESSES.fetch_add(1, Ordering::Relaxed))),
             memory: Arc::clone(self.memory),

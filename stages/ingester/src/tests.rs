@@ -5,7 +5,6 @@ mod divergence;
 mod duplicates;
 mod excerpts;
 mod ignored_conditions;
-mod layouts;
 mod limits;
 mod lost_ledger;
 mod ownership;

@@ -71,7 +71,6 @@ impl Rig {
         let dependencies = Dependencies {
             log: Arc::<MemoryLog>::clone(&log),
             store: Arc::<InMemory>::clone(&store),
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock: Arc::new(ManualClock::new(UnixNanos::from_secs(1_780_000_000))),
             random: Arc::new(Random::seeded(1)),
             memory: Arc::clone(&memory),

@@ -9,7 +9,6 @@ use anyhow::Result;
 use futures::FutureExt;
 use object_store::ObjectStore;
 use vivace_compactor::{Compactor, Dependencies, FAIL_POINTS, Metrics, Random, StoreClock};
-use vivace_ledger::LayoutKeeper;
 use vivace_log::SharedLog;
 use vivace_memory::{Claim, Demand, Governor, Part};
 use vivace_model::{ByteSize, Limits, SystemClock};
@@ -60,7 +59,6 @@ fn demands(settings: &Settings) -> Vec<Demand> {
 
 fn start(wiring: &mut Wiring) -> Result<()> {
     let dependencies = Dependencies {
-        layout: wiring.layout.clone(),
         memory: Arc::clone(&wiring.memory),
         room: wiring.room.clone(),
         metrics: Metrics::new(&mut wiring.registry.lock()),
@@ -92,7 +90,6 @@ fn dependencies(
     Dependencies {
         log: Arc::clone(log),
         store: Arc::clone(store),
-        layout: LayoutKeeper::default(),
         store_clock: if vivace_storage::is_local(&settings.process.storage_url) {
             StoreClock::Ours
         } else {

@@ -73,7 +73,6 @@ fn start(wiring: &mut Wiring) -> Result<()> {
         Dependencies {
             log: Arc::clone(&wiring.log),
             store: Arc::clone(&wiring.store),
-            layout: wiring.layout.clone(),
             clock: Arc::clone(&wiring.clock),
             random: Arc::new(Random::from_system()),
             memory: Arc::clone(&wiring.memory),

@@ -14,7 +14,7 @@ use tonic::service::RoutesBuilder;
 use vivace_access::Routes;
 use vivace_disk::{DiskState, Room};
 use vivace_distributor::Receiver;
-use vivace_ledger::{LayoutKeeper, LedgerMemory};
+use vivace_ledger::LedgerMemory;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits};
@@ -43,7 +43,6 @@ pub(crate) struct Wiring {
     pub(crate) store: Arc<dyn ObjectStore>,
     /// The same for queries and compaction: connections belong to the runtime that opened them.
     pub(crate) queries_store: Arc<dyn ObjectStore>,
-    pub(crate) layout: LayoutKeeper,
     pub(crate) ledger_memory: LedgerMemory,
     /// Stages share them, because any of them may be the first to notice that the bucket was emptied.
     pub(crate) ledger_metrics: vivace_ledger::Metrics,

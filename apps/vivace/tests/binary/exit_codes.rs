@@ -84,7 +84,6 @@ async fn an_answer_without_a_damaged_block_is_partial_in_every_form() {
     let data = tempfile::tempdir().unwrap();
     let (block, _) = store_block(data.path()).await;
     fs::write(block, "damaged").unwrap();
-    ends(&mut command(data.path(), "layout"), 3, "1 that cannot be read");
 
     let server = Running::start(&mut vivace(data.path())).await;
     server.send_spans(&trace(&["pay", "ship"], 100)).await;

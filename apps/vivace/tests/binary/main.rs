@@ -14,7 +14,6 @@ mod health;
 mod history;
 mod imports;
 mod large_spans;
-mod layout;
 mod manual;
 mod memory;
 mod missing_block;

@@ -6,12 +6,15 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
+use serde_json::json;
 use tempfile::TempDir;
+use vivace_model::{Clock, SystemClock};
 
 use crate::running::{Running, vivace};
 
 /// The user `nobody`.
 const NOBODY: u32 = 65534;
+const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CACHE_ENTRY: &str = "0123456789abcdef0123456789abcdef";
 
 fn mode(path: &Path) -> String {
@@ -51,16 +54,11 @@ fn without_privileges(folder: &TempDir, data: &Path) -> (Command, u32) {
 #[tokio::test]
 async fn a_new_data_folder_is_private_whichever_command_creates_it() {
     let root = tempfile::tempdir().unwrap();
-    let [served, restored, pinned, backup] =
-        ["served", "restored", "pinned", "backup"].map(|name| root.path().join(name));
+    let [served, restored, backup] = ["served", "restored", "backup"].map(|name| root.path().join(name));
 
     Running::start(&mut with_usual_umask(&served)).await.stop().await;
-    for (data, command, argument) in [
-        (&served, "backup", backup.as_path()),
-        (&restored, "restore", &backup),
-        (&pinned, "layout", Path::new("by-id")),
-    ] {
-        let output = with_usual_umask(data).arg(command).arg(argument).output().unwrap();
+    for (data, command) in [(&served, "backup"), (&restored, "restore")] {
+        let output = with_usual_umask(data).arg(command).arg(&backup).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         assert_eq!([mode(data), mode(&data.join("store"))], ["700", "700"], "{command}");
     }
@@ -123,13 +121,23 @@ async fn the_server_can_read_what_a_command_of_root_has_written() {
     let (mut server, user) = without_privileges(&root, &data);
     create(&data, 0o755);
     chown(&data, Some(user), None).unwrap();
-    Running::start(&mut server).await.stop().await;
+    let mut process = Running::start(&mut server).await;
+    let start = SystemClock.now().0.to_string();
+    let span = json!({"traceId": TRACE, "spanId": "0000000000000001", "name": "pay",
+        "startTimeUnixNano": start, "endTimeUnixNano": start});
+    process.send_spans(&json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]})).await;
+    process.stop().await;
 
-    let output = with_usual_umask(&data).args(["layout", "by-id"]).output().unwrap();
+    let redact = ["redact", "--trace-id", TRACE, "--yes", "--grace", "0s"];
+    let output = with_usual_umask(&data).args(redact).output().unwrap();
 
     assert!(output.status.success(), "{output:?}");
-    let file = data.join("store/ledger/layout.json").metadata().unwrap();
-    assert!(file.uid() == user || file.mode() & 0o004 != 0, "{file:?}");
+    let journal: Vec<_> = fs::read_dir(data.join("store/redactions")).unwrap().collect();
+    assert!(!journal.is_empty());
+    for entry in journal {
+        let file = entry.unwrap().metadata().unwrap();
+        assert!(file.uid() == user || file.mode() & 0o004 != 0, "{file:?}");
+    }
     assert_eq!(mode(&data), "700");
 }
 

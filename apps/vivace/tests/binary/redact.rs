@@ -69,8 +69,6 @@ async fn once_it_has_ended_no_cache_answers_for_the_trace() {
         assert_eq!(served(&process, SECRET).await, [false; 3]);
         assert_eq!(served(&process, OTHER).await, [true; 3]);
         assert!(said.contains("1 spans in 1 blocks removed") && said.contains(DONE), "{said}");
-        let layout = run(data.path(), &["layout"]);
-        assert!(layout.ends_with("Live blocks: 1 by time, 0 by id.\n"), "{layout}");
         let audit = run(data.path(), &["audit"]);
         assert!(!audit.contains("warning"), "{audit}");
     };

@@ -114,6 +114,28 @@ fn refusing_store() -> [(&'static str, String); 5] {
 }
 
 #[test]
+fn no_command_creates_a_mistyped_folder_silently() {
+    let parent = tempfile::tempdir().unwrap();
+    let data = parent.path().join("mistyped");
+    let run = |command: &str| vivace(&data).args(command.split(' ')).output().unwrap();
+    for command in [
+        "audit",
+        "blocks",
+        "redact --trace-id 1 --yes",
+        "replay --partition all",
+        "replay --partition all --discard-old",
+    ] {
+        let output = run(command);
+        let is_named = String::from_utf8_lossy(&output.stderr).contains("there is no folder");
+        assert!(!output.status.success() && is_named && !data.exists(), "{command}: {output:?}");
+    }
+
+    let dry_run = run("compactor --dry-run");
+    let is_named = String::from_utf8_lossy(&dry_run.stderr).contains("mistyped");
+    assert!(dry_run.status.success() && is_named && !data.exists(), "{dry_run:?}");
+}
+
+#[test]
 fn a_store_that_refuses_the_process_stops_stages_and_commands_with_one_line() {
     let store = refusing_store();
     let mut settings = store.each_ref().map(|(name, value)| (*name, value.as_str()));
@@ -121,8 +143,6 @@ fn a_store_that_refuses_the_process_stops_stages_and_commands_with_one_line() {
         "",
         "blocks",
         "audit",
-        "layout",
-        "layout by-time",
         "compactor --dry-run",
         "redact --trace-id 0af7651916cd43dd8448eb211c80319c",
         "replay --partition 0 --discard-old",

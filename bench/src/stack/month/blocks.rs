@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use prost::Message;
 use vivace_block::write_block;
 use vivace_ledger::BlockMeta;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
@@ -113,7 +113,7 @@ impl Planned {
             level: self.period.level,
             created: self.created(),
         };
-        let sealed = open.seal(BlockLayout::ByTime);
+        let sealed = open.seal();
         let file = write_block(&sealed, &description, &config)?;
         let block = BlockMeta::new(self.id(), 0, description, sealed.stats, file.len() as u64);
 

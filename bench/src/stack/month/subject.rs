@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
-use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_ledger::BlockMeta;
 use vivace_model::{Clock, SystemClock};
 
@@ -87,9 +87,6 @@ pub(super) fn partitions_of(blocks: &[BlockMeta]) -> u32 {
 
 /// Writes the ledger of a store that has these blocks.
 pub(super) async fn list(blocks: &[BlockMeta], partitions: u32, store: &dyn ObjectStore) -> Result<()> {
-    let layout = r#"{"version": 1, "layout": "by-time"}"#;
-    store.put(&"ledger/layout.json".into(), layout.into()).await?;
-
     let blocks: Vec<_> = serde_json::from_value(serde_json::to_value(blocks)?)?;
     write_ledger(store, partitions, &blocks).await
 }

@@ -9,10 +9,9 @@ use vivace_integration_tests::{KafkaBroker, Vivace, VivaceOptions, bounded};
 use super::{TEST_LIMIT, counts, operate, send};
 
 const STAGES: [&str; 4] = ["ingester", "compactor", "querier", "all"];
-const COMMANDS: [&str; 6] = [
+const COMMANDS: [&str; 5] = [
     "audit",
     "backup copy",
-    "layout by-id",
     "retention --confirm",
     "replay --new-topic --force --partition all",
     "redact --trace-id 0123456789abcdef0123456789abcdef --yes",

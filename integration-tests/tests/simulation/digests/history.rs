@@ -70,7 +70,6 @@ impl History {
             ..BlockConfig::default()
         };
         let partitions = 1 + u32::from(seed % 2 == 1);
-        let switch = plan.switch.map(|_| 0.0);
         let plan = Plan {
             partitions,
             ingester,
@@ -79,11 +78,9 @@ impl History {
             compactors: 1,
             loses: false,
             skews: false,
-            switch,
             ..plan
         };
         let world = World::new(plan).await;
-        crate::run::switch(&world).await;
         let (mut node, compactors) = (Node::new(&world, 0), Compactors::new(&world));
         node.calm_network();
         node.start(Duration::ZERO);

@@ -108,7 +108,6 @@ impl Host for Command<'_> {
         let dependencies = vivace_block_builder::Dependencies {
             log,
             store: Arc::clone(&bucket.store),
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock: self.machine.shared_clock(),
             random: self.machine.random(),
             memory: Governor::unlimited(),

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use vivace_compactor::{Compactor, StoreClock};
 use vivace_disk::{DiskKeeper, DiskLimit, Measurement, Meter, Room};
 use vivace_ingester::Ingester;
-use vivace_ledger::{LayoutKeeper, LedgerMemory};
+use vivace_ledger::LedgerMemory;
 use vivace_memory::Governor;
 use vivace_model::{
     Limits, Overrides, RetentionLimits, RetentionOverrides, TenantLimits, TenantOverrides, causes,
@@ -166,7 +166,6 @@ impl Server {
         let dependencies = vivace_ingester::Dependencies {
             log: self.settings.folder.shared_log(),
             store: Arc::clone(&self.settings.place.store),
-            layout: LayoutKeeper::default(),
             clock: machine.shared_clock(),
             random: machine.random(),
             memory: Governor::unlimited(),
@@ -194,7 +193,6 @@ impl Server {
         let dependencies = vivace_compactor::Dependencies {
             log: self.settings.folder.shared_log(),
             store: Arc::clone(&self.settings.place.store),
-            layout: LayoutKeeper::default(),
             store_clock: StoreClock::Ours,
             clock: machine.shared_clock(),
             random: machine.random(),

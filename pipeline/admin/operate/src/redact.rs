@@ -23,7 +23,7 @@ use object_store::ObjectMeta;
 use tracing::info;
 use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
 use vivace_compaction::CompactionLimits;
-use vivace_ledger::{BlockMeta, EntryBody, LayoutKeeper, PartitionState, delete_files};
+use vivace_ledger::{BlockMeta, EntryBody, PartitionState, delete_files};
 use vivace_log::Record;
 use vivace_model::{ErrorKind, Offset, Partition, TenantId, TraceId};
 use vivace_saved::SavedFile;
@@ -77,12 +77,8 @@ pub struct RedactLimits {
 
 impl Default for RedactLimits {
     fn default() -> Self {
-        let merge = CompactionLimits {
-            input_rows_max: 300_000,
-            trace_rows_max: 100_000,
-            group_bytes_max: 32 << 20,
-            file_bytes_max: u64::MAX,
-        };
+        let merge =
+            CompactionLimits { trace_rows_max: 100_000, group_bytes_max: 32 << 20, file_bytes_max: u64::MAX };
         Self { traces_max: 100_000, candidates_max: 500_000, batch_bytes_max: 16 << 20, merge }
     }
 }
@@ -158,7 +154,6 @@ impl Redaction {
 pub struct Redactor {
     bucket: Bucket,
     reader: BlockReader,
-    layout: LayoutKeeper,
     config: BlockConfig,
     limits: RedactLimits,
 }
@@ -168,7 +163,7 @@ impl Redactor {
     #[must_use]
     pub fn new(bucket: Bucket, config: BlockConfig, limits: RedactLimits) -> Self {
         let reader = BlockReader::new(Arc::clone(&bucket.store), ReaderConfig::default(), Metrics::default());
-        Self { bucket, reader, layout: LayoutKeeper::default(), config, limits }
+        Self { bucket, reader, config, limits }
     }
 
     /// Finds the traces and their blocks, of all tenants unless one is given. It adds the traces of interrupted

@@ -3,12 +3,8 @@
 //! Does not own: the steps themselves; settings and the terminal.
 //! Guarantee: no work begins, not even a dry run, before bucket, data folder and topics are known to belong together.
 
-use std::sync::Arc;
-
 use object_store::path::Path;
 use tracing::{info, warn};
-use vivace_ledger::LayoutFile;
-use vivace_model::block::BlockLayout;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos};
 
 use crate::admin_error::{AdminError, Result};
@@ -16,7 +12,7 @@ use crate::backup::has_ledger;
 use crate::installation::{FolderRecord, InstallationId, Pairing, Site, Standing, refuse_conflict};
 use crate::{
     Bucket, DiscardOptions, Discarded, Readmitted, ReplayPlan, ReplayRequest, Replayed, Replayer, Salvaged,
-    count_layouts, discard,
+    discard,
 };
 
 /// A repair whose checks have passed.
@@ -94,8 +90,8 @@ pub enum RepairOutcome {
     Salvaged {
         /// What is left of the chain; `None` if it needed no salvage.
         chain: Option<Salvaged>,
-        /// The other files of `ledger/` that were written again.
-        restored: Vec<Path>,
+        /// The file with the id of the installation, if it was written again.
+        restored: Option<Path>,
     },
 }
 
@@ -188,35 +184,16 @@ impl<'a> Repair<'a> {
         })
     }
 
-    /// The id and the layout are the oldest files of a bucket, so a lifecycle rule deletes them first.
+    /// The id is the oldest file of a bucket, so a lifecycle rule deletes it first.
     async fn salvage(
         &self,
         partition: Partition,
         installation: Option<&InstallationId>,
     ) -> Result<RepairOutcome> {
         let chain = self.replayer.salvage(partition, self.dry_run).await?;
-        let mut restored = Vec::new();
-        if !self.dry_run {
-            restored.extend(restore_id(self.site, installation).await?);
-            restored.extend(restore_layout(&self.site.bucket, partition).await?);
-        }
+        let restored = if self.dry_run { None } else { restore_id(self.site, installation).await? };
         Ok(RepairOutcome::Salvaged { chain, restored })
     }
-}
-
-/// Writes a lost layout file again. Blocks are laid out by time only in a bucket whose file has asked for that.
-async fn restore_layout(bucket: &Bucket, partition: Partition) -> Result<Option<Path>> {
-    let file = LayoutFile::new(Arc::clone(&bucket.store));
-    if file.read().await?.is_some() {
-        return Ok(None);
-    }
-
-    let blocks = bucket.chain(partition).load().await?.live().to_vec();
-    if count_layouts(bucket, &blocks).await.by_time == 0 {
-        return Ok(None);
-    }
-    file.write(BlockLayout::ByTime).await?;
-    Ok(Some(LayoutFile::path()))
 }
 
 /// Gives the bucket the id that the operator names, or a lost one that the data folder remembers. It invents none:

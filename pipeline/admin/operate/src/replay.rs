@@ -33,8 +33,7 @@ use vivace_block_builder::{
     BlockBuilder, BuildError, Dependencies, TopicMatch, compare_topic, find_start, notify,
 };
 use vivace_ledger::{
-    Appended, BlockMeta, Chain, EntryBody, LayoutKeeper, LedgerError, PartitionState, delete_files,
-    retry_after,
+    Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, delete_files, retry_after,
 };
 use vivace_log::TopicsConfig;
 use vivace_model::{BlockId, ByteSize, Offset, OffsetRange, Partition};
@@ -120,11 +119,7 @@ impl Replayer {
         dependencies: Dependencies,
     ) -> Self {
         let retries = Arc::new(Retries::default());
-        let in_memory = Dependencies {
-            store: Arc::new(InMemory::new()),
-            layout: LayoutKeeper::default(),
-            ..dependencies.clone()
-        };
+        let in_memory = Dependencies { store: Arc::new(InMemory::new()), ..dependencies.clone() };
         let [builder, dry_builder] = [dependencies, in_memory].map(|dependencies| {
             let retries = Arc::<Retries>::clone(&retries);
             Arc::new(BlockBuilder::new(block.clone(), topics.clone(), dependencies, retries))

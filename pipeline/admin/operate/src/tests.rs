@@ -4,9 +4,9 @@
 
 mod backups;
 mod digests;
-mod layouts;
 mod pairing;
 mod redaction;
+mod row_groups;
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -16,9 +16,9 @@ use std::time::Duration;
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use prost::Message;
-use vivace_block::{BlockReader, Metrics, ReaderConfig, as_newer_version, write_block};
+use vivace_block::{BlockReader, Metrics, ReaderConfig, as_newer_version, with_version, write_block};
 use vivace_ledger::{BlockMeta, EntryBody, PartitionState, Proposal};
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{
     BlockId, Clock, ManualClock, Offset, OffsetRange, Partition, Random, Sharding, TenantId, TraceId,
     UnixNanos,
@@ -56,10 +56,10 @@ fn traces(numbers: &[u8], batch: u8) -> TracesData {
     traces_data(spans.map(span).collect())
 }
 
-fn sealed(traces: &TracesData, config: &BlockConfig, layout: BlockLayout) -> SealedBlock {
+fn sealed(traces: &TracesData, config: &BlockConfig) -> SealedBlock {
     let mut open = OpenBlock::new(TenantId::default(), config);
     open.append(&traces.encode_to_vec(), &mut DuplicateFilter::new(1));
-    open.seal(layout)
+    open.seal()
 }
 
 impl Rig {
@@ -79,11 +79,20 @@ impl Rig {
     /// Ten offsets with the spans of these traces, as a block.
     async fn ingest(&self, numbers: &[u8]) -> BlockMeta {
         let batch = u8::try_from(self.state().await.sequence()).unwrap();
-        self.list(&sealed(&traces(numbers, batch), &BlockConfig::default(), BlockLayout::ByTime)).await
+        self.list(&sealed(&traces(numbers, batch), &BlockConfig::default())).await
     }
 
     /// Stores and lists a block, for ten offsets.
     async fn list(&self, sealed: &SealedBlock) -> BlockMeta {
+        self.list_file(sealed, |file| file.to_vec()).await
+    }
+
+    /// The same as a file of version 2, whose row groups must be ranges of trace ids.
+    async fn list_by_id(&self, sealed: &SealedBlock) -> BlockMeta {
+        self.list_file(sealed, |file| with_version(file, 2)).await
+    }
+
+    async fn list_file(&self, sealed: &SealedBlock, change: fn(&[u8]) -> Vec<u8>) -> BlockMeta {
         let (start, config) = (self.state().await.end(), BlockConfig::default());
         let (offsets, created) = (OffsetRange::new(start, Offset(start.0 + 10)), self.clock.now());
         let description = BlockDescription {
@@ -94,7 +103,7 @@ impl Rig {
             level: 0,
             created,
         };
-        let file = write_block(sealed, &description, &config).unwrap();
+        let file = change(&write_block(sealed, &description, &config).unwrap());
         let id = BlockId::new(created, self.bucket.random.bytes());
         let block = BlockMeta::new(id, 0, description, sealed.stats, file.len() as u64);
         self.bucket.store.put(&block.path(), PutPayload::from(file)).await.unwrap();

@@ -49,15 +49,6 @@ impl FromStr for BlockId {
     }
 }
 
-/// How the traces of a block are divided into row groups. Within each, rows are sorted by trace id and start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum BlockLayout {
-    /// A row group is a range of trace ids. Every release since 0.2 reads it.
-    ById,
-    /// A row group is a slice of time.
-    ByTime,
-}
-
 /// Where the spans of a block come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockDescription {

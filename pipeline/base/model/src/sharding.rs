@@ -34,11 +34,8 @@ const fn is_zero(number: &u32) -> bool {
 impl Sharding {
     /// Unknown: any trace may be in any partition.
     pub const UNKNOWN: Self = Self { partition_count: 0, shard_size: 0 };
-    /// Name of the record header that has the sharding. The next release writes [`Self::HEADER_NEXT`] instead, which
-    /// the previous one does not read.
+    /// Name of the record header that has the sharding.
     pub const HEADER: &'static str = "x-vivace-spread";
-    /// The header's next name, which is read already.
-    pub const HEADER_NEXT: &'static str = "x-vivace-sharding";
     /// The sizes of automatic shards, besides all partitions. They are far apart, so that they change rarely.
     pub const AUTOMATIC_SIZES: [u32; 3] = [1, 16, 256];
 

@@ -1,4 +1,4 @@
-//! Divides traces into the row groups of a block that is laid out by time.
+//! Divides traces into the row groups of a block, which are slices of time.
 //! Owns: which traces share a row group. Does not own: rows and columns, splitting a trace that is too large for one.
 //!
 //! There are three kinds of traces, and each kind is cut into slices by the starts of its traces:

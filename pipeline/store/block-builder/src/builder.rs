@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use tokio::sync::Semaphore;
-use vivace_ledger::{Chain, LayoutKeeper};
+use vivace_ledger::Chain;
 use vivace_log::{Log, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
 use vivace_model::{Clock, Partition, Random};
@@ -24,8 +24,6 @@ pub struct Dependencies {
     pub log: SharedLog,
     /// Object store of blocks and ledger.
     pub store: Arc<dyn ObjectStore>,
-    /// The layout in which the bucket wants its blocks.
-    pub layout: LayoutKeeper,
     /// The clock.
     pub clock: Arc<dyn Clock>,
     /// Random numbers.

@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 use vivace_memory::{Governor, Part, Permit};
-use vivace_model::block::BlockLayout;
 use vivace_model::{OffsetRange, TenantId};
 use vivace_spans::SealedBlock;
 
-use crate::builder::{BlockBuilder, Dependencies, UPLOADS_MAX};
+use crate::builder::{BlockBuilder, UPLOADS_MAX};
 use crate::fail_points;
 use crate::metrics::observe;
 use crate::segment::{Rows, Segment};
@@ -35,14 +34,12 @@ pub(crate) struct SealedSet {
 impl SealedSet {
     /// Sorts the blocks of a frozen segment.
     pub(crate) async fn seal(segment: Arc<Segment>, builder: &BlockBuilder) -> Self {
-        let Dependencies { layout, store, .. } = &builder.dependencies;
-        let layout = layout.current(store).await;
         let (bytes, rows) = (segment.memory_bytes(), segment.content.read().rows());
         let files = segment.content.read().tenant_count().saturating_sub(1).min(UPLOADS_MAX) * FILE_BYTES;
         let mut memory = reserve_sealing(&builder.dependencies.memory, bytes + files, rows).await;
         let started = Instant::now();
         let sealing = Arc::clone(&segment);
-        let blocks = vivace_compute::run(move || seal_segment(&sealing, layout)).await;
+        let blocks = vivace_compute::run(move || seal_segment(&sealing)).await;
         observe(&builder.metrics().seal_seconds, started.elapsed());
         // The open columns are freed; the sorted ones count as the segment's.
         memory.shrink_to(encoding_bytes(segment.memory_bytes(), rows) + files);
@@ -51,7 +48,7 @@ impl SealedSet {
 }
 
 /// Sorts the blocks of a segment in place. Readers wait for one block at most. CPU-bound.
-fn seal_segment(segment: &Segment, layout: BlockLayout) -> Vec<(TenantId, Arc<SealedBlock>)> {
+fn seal_segment(segment: &Segment) -> Vec<(TenantId, Arc<SealedBlock>)> {
     let tenants: Vec<TenantId> = segment.content.read().tenants.keys().cloned().collect();
     let mut sealed = Vec::with_capacity(tenants.len());
     for tenant in tenants {
@@ -60,7 +57,7 @@ fn seal_segment(segment: &Segment, layout: BlockLayout) -> Vec<(TenantId, Arc<Se
         fail_points::SEALING.panic_if(content.injected_failures.sealing);
         let rows =
             content.tenants.remove(&tenant).expect("tenants of a frozen segment come and go only here");
-        let (block, records) = rows.seal(layout);
+        let (block, records) = rows.seal();
         content.tenants.insert(tenant.clone(), Rows::Sealed(Arc::clone(&block), records));
         content.changing = false;
         segment.measure(&content);

@@ -11,7 +11,6 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use vivace_ledger::Fingerprint;
 use vivace_log::Record;
-use vivace_model::block::BlockLayout;
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId};
 use vivace_spans::{Appended, Arrived, BlockConfig, DuplicateFilter, OpenBlock, Originals, SealedBlock};
 
@@ -62,9 +61,9 @@ impl OpenRows {
 
 impl Rows {
     /// Sorts the spans, unless they are sorted. CPU-bound.
-    pub(crate) fn seal(self, layout: BlockLayout) -> (Arc<SealedBlock>, FirstRows) {
+    pub(crate) fn seal(self) -> (Arc<SealedBlock>, FirstRows) {
         match self {
-            Self::Open(rows) => (Arc::new(rows.block.seal(layout)), rows.records),
+            Self::Open(rows) => (Arc::new(rows.block.seal()), rows.records),
             Self::Sealed(block, records) => (block, records),
         }
     }
@@ -185,7 +184,7 @@ impl Content {
 
 /// How the record was sharded. Records of other producers do not say, and their traces may be in any partition.
 fn sharding_of(record: &Record) -> Sharding {
-    let header = record.header(Sharding::HEADER_NEXT).or_else(|| record.header(Sharding::HEADER));
+    let header = record.header(Sharding::HEADER);
     let text = header.and_then(|header| std::str::from_utf8(header).ok());
     text.and_then(|text| text.parse().ok()).unwrap_or(Sharding::UNKNOWN)
 }

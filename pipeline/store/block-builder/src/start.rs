@@ -27,10 +27,6 @@ pub async fn find_start(
 ) -> Result<(Chain, PartitionState), BuildError> {
     let chain = builder.chain(partition);
     let state = chain.load().await?;
-    if state.sequence() == 0 {
-        // The bucket may be new. If the store fails now, sealing tries again.
-        builder.dependencies.layout.initialize(&builder.dependencies.store).await;
-    }
     let end = state.end();
     let mut suspected = None;
     let state = loop {

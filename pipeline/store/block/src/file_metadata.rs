@@ -13,6 +13,7 @@ use vivace_model::{Offset, OffsetRange, Partition, Sharding, TooNew, UnixNanos};
 use vivace_parquet::{checksum, footer_within};
 
 use crate::BlockError;
+use crate::directory::EXTENSION;
 use crate::write::FORMAT_VERSION;
 
 /// The prefix of Vivace's metadata keys.
@@ -68,27 +69,34 @@ pub(crate) fn check_version(path: &Path, pairs: &[KeyValue]) -> Result<u32, Bloc
     Ok(version)
 }
 
-/// For tests: a file without a directory, as a newer version would write it.
+/// For tests: a file as a newer version would write it.
+#[doc(hidden)]
+#[must_use]
+pub fn as_newer_version(file: &[u8]) -> Vec<u8> {
+    with_version(file, FORMAT_VERSION + 1)
+}
+
+/// For tests: a file with another version of one digit, and without a directory, which version 2 does not have.
 ///
 /// # Panics
 /// If the file is no block.
 #[doc(hidden)]
 #[must_use]
-pub fn as_newer_version(file: &[u8]) -> Vec<u8> {
-    // Parquet encodes the value as type, length and text.
-    let pair = |version: u32| [VERSION.as_bytes(), &[0x18, 1], version.to_string().as_bytes()].concat();
-    let after = pair(FORMAT_VERSION + 1);
-    let before = &after[..after.len() - 1];
-    let found = file.windows(before.len()).rposition(|bytes| bytes == before);
-    let start = found.expect("the file has a version");
-    let mut newer = [&file[..start], &after[..], &file[start + after.len()..]].concat();
+pub fn with_version(file: &[u8], version: u32) -> Vec<u8> {
+    let footer = footer_within(file).expect("the file has a footer");
+    // The last byte of a footer ends its struct.
+    let directory = EXTENSION.find(file).map(|bytes| EXTENSION.footer_end(bytes).expect("it was stored"));
+    let mut fields = file[footer.start..footer.end - directory.map_or(1, |bytes| bytes.len())].to_vec();
 
-    // The checksum comes before the last byte of the footer.
-    let footer = footer_within(&newer).expect("the file has a footer");
-    let fields = &mut newer[footer.start..footer.end - 1];
+    // Parquet encodes the value as type, length and text.
+    let key = [VERSION.as_bytes(), &[0x18, 1]].concat();
+    let start = fields.windows(key.len()).rposition(|bytes| bytes == key).expect("the file has a version");
+    fields[start + key.len()] = b'0' + version as u8;
     let (covered, stored) = fields.split_last_chunk_mut().expect("the footer has a checksum");
     *stored = checksum(covered);
-    newer
+
+    let length = (fields.len() as u32 + 1).to_le_bytes();
+    [&file[..footer.start], &fields[..], &[0], &length, b"PAR1"].concat()
 }
 
 struct Metadata<'a>(HashMap<&'a str, &'a str>);
@@ -116,7 +124,7 @@ mod tests {
             created: UnixNanos(77),
         };
         let stats = BlockStats { rows: 8, traces: 2, start_min: UnixNanos(1), end_max: UnixNanos(6) };
-        let mut pairs = key_values(vivace_model::block::BlockLayout::ByTime, &description, &stats);
+        let mut pairs = key_values(&description, &stats);
         assert_eq!(parse(&pairs), Ok((description, stats)));
         assert_eq!((version(&pairs), version(&[])), (Some(FORMAT_VERSION), None));
         pairs[5].value = Some("x".into());

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, StringArray};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Int32Type, Schema};
 use arrow::error::ArrowError;
-use vivace_model::block::BlockLayout;
 use vivace_model::schema::{self, AttributeScope, KIND, STATUS_CODE, dictionary};
 use vivace_parquet::{Column, EncodedColumn};
 use vivace_spans::{with_views, without_views};
@@ -40,8 +39,7 @@ const LEADING: [&str; 12] = [
     schema::NESTED_SET_LEFT,
     schema::NESTED_SET_RIGHT,
 ];
-/// The last columns of a file. Release a5a74c48 reads `trace_id` and `span_id` apart from the other columns of a large
-/// trace, and fails if those ranges overlap. So each of the two must be at an end.
+/// The last columns of a file. They hardly compress, and few searches read them.
 const TRAILING: [&str; 2] = [schema::PARENT_SPAN_ID, schema::SPAN_ID];
 
 /// A column of numbers with an additional column of names in files. The last name stands for all unknown numbers.
@@ -92,15 +90,13 @@ impl EnumColumn {
     }
 }
 
-/// The numbers of a schema's columns, in their order in a file. Blocks by id keep the order of earlier versions.
-pub(crate) fn file_order(schema: &Schema, layout: BlockLayout) -> Vec<usize> {
+/// The numbers of a schema's columns, in their order in a file.
+pub(crate) fn file_order(schema: &Schema) -> Vec<usize> {
     let mut order: Vec<usize> = (0..schema.fields().len()).collect();
-    if layout == BlockLayout::ByTime {
-        order.sort_by_cached_key(|column| {
-            let place = |names: &[&str]| names.iter().position(|name| name == schema.field(*column).name());
-            (place(&LEADING).unwrap_or(usize::MAX), place(&TRAILING))
-        });
-    }
+    order.sort_by_cached_key(|column| {
+        let place = |names: &[&str]| names.iter().position(|name| name == schema.field(*column).name());
+        (place(&LEADING).unwrap_or(usize::MAX), place(&TRAILING))
+    });
     order
 }
 
@@ -191,17 +187,16 @@ mod tests {
     }
 
     #[test]
-    fn blocks_by_time_begin_with_the_columns_of_most_queries() {
+    fn files_begin_with_the_columns_of_most_queries() {
         let attributes = ["resource.host.name", "resource.service.name"];
         let attributes = attributes.map(|name| Field::new(name, dictionary(), true));
         let schema = Schema::new([schema::fixed_fields(), attributes.into()].concat());
-        let mut order = file_order(&schema, BlockLayout::ByTime);
+        let mut order = file_order(&schema);
         let names: Vec<_> = order.iter().map(|column| schema.field(*column).name()).collect();
         assert_eq!(names[..LEADING.len()], LEADING);
         assert_eq!([names[0], names[names.len() - 1]], [schema::TRACE_ID, schema::SPAN_ID]);
         order.sort_unstable();
         assert_eq!(order, Vec::from_iter(0..schema.fields().len()));
-        assert_eq!(order, file_order(&schema, BlockLayout::ById));
     }
 
     #[test]

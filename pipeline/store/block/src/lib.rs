@@ -16,7 +16,7 @@ mod write;
 
 pub use error::BlockError;
 #[doc(hidden)]
-pub use file_metadata::as_newer_version;
+pub use file_metadata::{as_newer_version, with_version};
 pub use file_schema::file_name;
 pub use metrics::Metrics;
 pub use reader::{

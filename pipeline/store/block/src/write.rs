@@ -18,7 +18,7 @@ use parquet::file::properties::{
     BloomFilterPosition, EnabledStatistics, WriterProperties, WriterPropertiesBuilder,
 };
 use parquet::schema::types::ColumnPath;
-use vivace_model::block::{BlockDescription, BlockLayout, BlockStats};
+use vivace_model::block::{BlockDescription, BlockStats};
 use vivace_model::schema::{DURATION_NANOS, PARENT_SPAN_ID, SPAN_ID, START_TIME, TRACE_ID};
 use vivace_parquet::{BOUND_LENGTH_MAX, Column, DICTIONARY_BYTES_MAX, RowGroupWriter};
 use vivace_spans::slices::Slicer;
@@ -29,9 +29,11 @@ use crate::BlockError;
 use crate::file_schema::{derived, file_name};
 
 /// The newest version of the file format.
-pub(crate) const FORMAT_VERSION: u32 = version_of(BlockLayout::ByTime);
+pub(crate) const FORMAT_VERSION: u32 = 3;
 /// Where the preamble of a file begins: after Parquet's magic number.
 pub const PREAMBLE_START: u64 = 4;
+/// False-positive rate for trace ids. It is low because a lookup by id asks the filter of every row group.
+const TRACE_ID_FALSE_POSITIVES: f64 = 0.000_1;
 /// False-positive rate for strings.
 const TEXT_FALSE_POSITIVES: f64 = 0.05;
 /// Rows of a page, unless it has few bytes.
@@ -42,31 +44,10 @@ const WIDE_COLUMNS: [&str; 5] = [TRACE_ID, SPAN_ID, PARENT_SPAN_ID, START_TIME, 
 /// Pages of [`WIDE_COLUMNS`] have this many times fewer rows, so that they are no larger than others.
 const WIDE_PAGES_PER_PAGE: usize = 4;
 
-/// The version of the files that are written with a layout, in their key-value metadata.
-pub(crate) const fn version_of(layout: BlockLayout) -> u32 {
-    match layout {
-        BlockLayout::ById => 2,
-        BlockLayout::ByTime => 3,
-    }
-}
-
-/// False-positive rate of a row group's bloom filter for trace ids. A lookup by id asks one row group of each block
-/// that is laid out by id, and all row groups of the others.
-const fn trace_id_false_positives(layout: BlockLayout) -> f64 {
-    match layout {
-        BlockLayout::ById => 0.01,
-        BlockLayout::ByTime => 0.000_1,
-    }
-}
-
 /// The key-value metadata of a file, under `vivace.*`.
-pub(crate) fn key_values(
-    layout: BlockLayout,
-    description: &BlockDescription,
-    stats: &BlockStats,
-) -> Vec<KeyValue> {
+pub(crate) fn key_values(description: &BlockDescription, stats: &BlockStats) -> Vec<KeyValue> {
     let pairs = [
-        ("version", version_of(layout).to_string()),
+        ("version", FORMAT_VERSION.to_string()),
         ("tenant", description.tenant.to_string()),
         ("partition", description.partition.to_string()),
         ("partition_count", description.sharding.partition_count.to_string()),
@@ -86,8 +67,6 @@ pub(crate) fn key_values(
 /// Properties of the rows that must be known before writing starts.
 #[derive(Clone, Debug)]
 pub struct FileShape {
-    /// How traces are divided into row groups.
-    pub layout: BlockLayout,
     /// Maximum rows of a row group.
     pub group_rows: usize,
     /// Upper bound of the distinct trace ids of a row group.
@@ -123,7 +102,6 @@ pub fn write_block_after(
             return Err(ParquetError::General("a block has at least one row".into()));
         };
         let shape = FileShape {
-            layout: sealed.layout,
             group_rows: sealed.groups.iter().map(|group| group.rows).max().unwrap_or(1),
             traces: sealed.stats.traces,
             high_cardinality: sealed.high_cardinality.clone(),
@@ -191,26 +169,17 @@ fn properties(
     for name in [SPAN_ID, PARENT_SPAN_ID] {
         builder = builder.set_column_dictionary_enabled(path(name), false);
     }
-    match shape.layout {
-        // Keep the encoding that earlier versions write, and read fastest.
-        BlockLayout::ById => builder = builder.set_column_dictionary_enabled(path(TRACE_ID), false),
-        BlockLayout::ByTime => {
-            for name in WIDE_COLUMNS {
-                let rows = page_rows.div_ceil(WIDE_PAGES_PER_PAGE);
-                builder = builder.set_column_data_page_row_count_limit(path(name), rows);
-            }
-        }
+    for name in WIDE_COLUMNS {
+        let rows = page_rows.div_ceil(WIDE_PAGES_PER_PAGE);
+        builder = builder.set_column_data_page_row_count_limit(path(name), rows);
     }
     for name in [START_TIME, DURATION_NANOS] {
         builder = builder
             .set_column_dictionary_enabled(path(name), false)
             .set_column_encoding(path(name), Encoding::DELTA_BINARY_PACKED);
     }
-    let traces = match shape.layout {
-        BlockLayout::ById => shape.traces,
-        BlockLayout::ByTime => shape.traces.min(Slicer::new(config).traces_max() as u64),
-    };
-    builder = filtered(builder, path(TRACE_ID), traces, trace_id_false_positives(shape.layout));
+    let traces = shape.traces.min(Slicer::new(config).traces_max() as u64);
+    builder = filtered(builder, path(TRACE_ID), traces, TRACE_ID_FALSE_POSITIVES);
     for HighCardinalityColumn { name, distinct, plain } in &shape.high_cardinality {
         let column = path(&file_name(name, &DataType::Utf8));
         if *plain {

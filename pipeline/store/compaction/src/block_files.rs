@@ -126,10 +126,10 @@ impl BlockFiles {
     }
 
     fn open(&self, high_cardinality: Vec<HighCardinalityColumn>) -> Result<BlockFile, BlockError> {
-        let Compaction { config, layout, .. } = &self.merge;
+        let config = &self.merge.config;
         let group_rows = config.row_group_rows_max;
         let traces = self.rows_in.min(group_rows as u64);
-        let shape = FileShape { layout: *layout, group_rows, traces, high_cardinality };
+        let shape = FileShape { group_rows, traces, high_cardinality };
         let writer = BlockWriter::new(&self.target.schema, &shape, config, 0).map_err(BlockError::encode)?;
         Ok(BlockFile { writer, stats: NO_ROWS, last_trace: [0; 16] })
     }

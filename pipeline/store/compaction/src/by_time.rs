@@ -1,5 +1,5 @@
-//! Compaction in the by-time layout, into files whose row groups are slices of time. Most row groups of the inputs are
-//! copied as they are stored.
+//! Merges blocks into files whose row groups are slices of time. Most row groups of the inputs are copied as they are
+//! stored.
 //! Owns: reading the inputs for the steps of the `plan`. Does not own: cutting new slices (`slice_builder`), files.
 //! Guarantee: a trace is in one row group and one file, unless it is larger than a row group.
 //!
@@ -19,7 +19,7 @@ use arrow::datatypes::TimestampNanosecondType;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockScan, LoadedGroup};
-use vivace_model::block::{BlockLayout, BlockStats};
+use vivace_model::block::BlockStats;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
 use vivace_spans::slices::Size;
@@ -62,7 +62,7 @@ pub(super) fn may_copy(scan: &BlockScan, group: usize, merge: &Compaction) -> bo
     // A file with a copy from one without checksums gets none either. Only a redaction accepts that, to be quick.
     let is_redaction = merge.keep.as_ref().is_some_and(|filter| filter.dropped_ids().is_some());
 
-    scan.layout() == BlockLayout::ByTime
+    scan.has_time_slices()
         && (scan.has_checksums() || is_redaction)
         && !merge.slicer().is_small(Size { rows: scan.rows(group), bytes: 0 })
         && merge.keep.as_ref().is_none_or(may_keep_all)
@@ -248,7 +248,7 @@ fn select(
     window_bytes_max: usize,
 ) -> Result<Vec<InputRange>, BlockError> {
     let stored_bytes = loaded.stored_bytes();
-    let input = Arc::new(InputRows::stored(Arc::new(loaded), 0..rows, target)?);
+    let input = Arc::new(InputRows::stored(loaded, rows, target)?);
     let (mut ranges, mut start) = (Vec::new(), 0);
     for trace in input.traces().chunk_by(|a, b| a == b) {
         if is_selected(&trace[0]) {

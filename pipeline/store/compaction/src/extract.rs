@@ -9,7 +9,7 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block::{BlockError, BlockScan};
-use vivace_model::block::{BlockDescription, BlockLayout, BlockStats};
+use vivace_model::block::{BlockDescription, BlockStats};
 use vivace_spans::BlockConfig;
 
 use super::block_files::BlockFiles;
@@ -44,7 +44,7 @@ pub struct ExtractedBlock {
     pub stats: BlockStats,
 }
 
-/// Writes the selected traces as blocks that are laid out by time: mostly one, and none if no trace is selected.
+/// Writes the selected traces as blocks: mostly one, and none if no trace is selected.
 /// Fragments are joined, and duplicates dropped.
 ///
 /// # Errors
@@ -55,20 +55,12 @@ pub fn extract(
     config: BlockConfig,
 ) -> BoxFuture<'static, Result<Vec<ExtractedBlock>, BlockError>> {
     let limits = CompactionLimits {
-        input_rows_max: config.row_group_rows_max,
         trace_rows_max: config.row_group_rows_max,
         group_bytes_max: GROUP_BYTES_MAX,
         file_bytes_max: u64::MAX,
     };
-    let merge = Compaction {
-        elsewhere: Arc::default(),
-        inputs: Vec::new(),
-        description,
-        config,
-        layout: BlockLayout::ByTime,
-        limits,
-        keep: None,
-    };
+    let merge =
+        Compaction { elsewhere: Arc::default(), inputs: Vec::new(), description, config, limits, keep: None };
 
     Box::pin(async move {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());

@@ -77,21 +77,17 @@ impl RowBytes {
 /// Storage of the other columns.
 #[derive(Debug)]
 enum OtherColumns {
-    /// In an encoded row group, starting at this row.
-    Stored(Arc<LoadedGroup>, usize),
+    /// In an encoded row group.
+    Stored(LoadedGroup),
     /// In a decoded batch.
     Memory(RecordBatch),
 }
 
 impl InputRows {
-    /// Reads rows of a row group. CPU-bound.
-    pub(super) fn stored(
-        group: Arc<LoadedGroup>,
-        rows: Range<usize>,
-        target: &OutputSchema,
-    ) -> Result<Self, BlockError> {
-        let (start, count) = (rows.start, rows.len());
-        let mut stored = group.rows(vec![rows]);
+    /// Reads a row group of this many rows. CPU-bound.
+    pub(super) fn stored(group: LoadedGroup, rows: usize, target: &OutputSchema) -> Result<Self, BlockError> {
+        let all_rows = 0..rows;
+        let mut stored = group.rows(vec![all_rows]);
         let fields = stored.fields().iter().enumerate();
         let keys = KEYS.map(|key| fields.clone().find(|(_, field)| field.name() == key));
         let keys = keys.map(|found| found.map(|(column, _)| column));
@@ -100,7 +96,7 @@ impl InputRows {
             found.map_err(BlockError::encode)
         };
         let keys = keys.map(|column| column.map_or(Ok(None), &mut key));
-        Self::new(keys, count, RowBytes::of(group.size(), target), OtherColumns::Stored(group, start))
+        Self::new(keys, rows, RowBytes::of(group.size(), target), OtherColumns::Stored(group))
     }
 
     /// Rows of a batch that the compaction has built. They keep the size that they had in their input, so that it
@@ -150,7 +146,7 @@ impl InputRows {
     /// The memory that its columns take now.
     pub(super) fn memory_bytes(&self) -> usize {
         match &self.rest {
-            OtherColumns::Stored(group, _) => group.stored_bytes(),
+            OtherColumns::Stored(group) => group.stored_bytes(),
             OtherColumns::Memory(batch) => batch.get_array_memory_size(),
         }
     }
@@ -202,10 +198,7 @@ impl InputRows {
     /// Selects rows by ascending ranges.
     pub(super) fn select(&self, rows: &[Range<usize>]) -> SelectedRows<'_> {
         match &self.rest {
-            OtherColumns::Stored(group, first) => {
-                let rows = rows.iter().map(|range| first + range.start..first + range.end);
-                SelectedRows::Stored(group.rows(rows.collect()))
-            }
+            OtherColumns::Stored(group) => SelectedRows::Stored(group.rows(rows.to_vec())),
             OtherColumns::Memory(batch) => {
                 let rows = rows.iter().cloned().flatten().map(|row| row as u32);
                 SelectedRows::Memory(batch, rows.collect())

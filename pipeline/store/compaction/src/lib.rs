@@ -6,19 +6,17 @@
 //! A trace of more than `trace_rows_max` rows is written in parts, each with its own nested sets.
 //!
 //! ```text
-//! by_id:   reads all inputs side by side ─┐
-//!                                         ├─► merge_window ─► pending_rows ─► block_files ─► outputs
-//! by_time: plans, and reads windows ──────┘   (whole traces)  (a row group)      ▲
-//!            └────────────────────────── row groups as they are stored ──────────┘
+//! by_time: plans, and reads windows ─► merge_window ─► pending_rows ─► block_files ─► outputs
+//!            │                         (whole traces)  (a row group)      ▲
+//!            └────────────────── row groups as they are stored ───────────┘
 //! ```
 //!
-//! Memory, besides what `by_id` or `by_time` has of the inputs:
+//! Memory, besides what `by_time` has of the inputs:
 //! - the files of small inputs;
 //! - the current output row group, encoded, and [`DECODED_COPIES`] times decoded;
 //! - 24 MiB of an output file, and its footer, indexes and bloom filters.
 
 mod block_files;
-mod by_id;
 mod by_time;
 mod column_gatherer;
 mod extract;
@@ -44,7 +42,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use vivace_block::{BlockError, BlockReader, BlockScan};
 use vivace_model::UnixNanos;
-use vivace_model::block::{BlockDescription, BlockLayout, BlockStats};
+use vivace_model::block::{BlockDescription, BlockStats};
 use vivace_model::scan::TraceRuns;
 use vivace_spans::BlockConfig;
 use vivace_spans::slices::{Size, Slicer};
@@ -76,8 +74,6 @@ pub struct CompactionInput {
 /// Limits of a compaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompactionLimits {
-    /// Rows whose ids and times are read ahead, over all inputs of a compaction by id: 68 bytes each.
-    pub input_rows_max: usize,
     /// A trace with more rows is written in parts.
     pub trace_rows_max: usize,
     /// Decoded bytes of the rows that are rewritten at once, and so of a row group. A larger trace is written in parts.
@@ -149,8 +145,6 @@ pub struct Compaction {
     pub description: BlockDescription,
     /// How blocks are built.
     pub config: BlockConfig,
-    /// The layout of the outputs. If any input is laid out by time, the outputs are, too.
-    pub layout: BlockLayout,
     /// Its limits.
     pub limits: CompactionLimits,
     /// Decides which traces are kept; none: all of them.
@@ -290,12 +284,9 @@ async fn open(reader: &BlockReader, input: &CompactionInput) -> Result<BlockScan
 
 async fn run(
     scans: Vec<BlockScan>,
-    mut merge: Compaction,
+    merge: Compaction,
     outputs: &mut Outputs<'_>,
 ) -> Result<CompactionOutcome, BlockError> {
-    if scans.iter().any(|scan| scan.layout() == BlockLayout::ByTime) {
-        merge.layout = BlockLayout::ByTime;
-    }
     let row_groups = || scans.iter().flat_map(|scan| (0..scan.row_groups()).map(move |group| (scan, group)));
     let rows_in: u64 = row_groups().map(|(scan, group)| scan.rows(group) as u64).sum();
     // A row group can be copied only if its columns stay, however rare they have become.
@@ -306,12 +297,10 @@ async fn run(
         columns.push(retry(|| scan.promoted()).await?);
     }
     let target = Arc::new(OutputSchema::choose(&columns, rows_min.max(1), merge.config.columns_max));
-    let (layout, fits) = (merge.layout, columns.iter().map(|own| target.includes(own)).collect());
+    let fits = columns.iter().map(|own| target.includes(own)).collect();
     let files = BlockFiles::new(target, merge, rows_in);
-    let (files, RowCounts { duplicates, dropped, copied }) = match layout {
-        BlockLayout::ById => by_id::merge(scans, files, outputs).await?,
-        BlockLayout::ByTime => by_time::merge(scans, fits, files, outputs).await?,
-    };
+    let (files, RowCounts { duplicates, dropped, copied }) =
+        by_time::merge(scans, fits, files, outputs).await?;
     let copies = outputs.write_all(files, BlockFiles::finish).await?.copies;
     let outputs = std::mem::take(&mut outputs.complete);
     let written: u64 = outputs.iter().map(|output| output.stats.rows).sum();

@@ -25,7 +25,7 @@ use crate::KeepTraces;
 #[derive(Debug, Default)]
 pub(super) struct PendingRows {
     inputs: Vec<Arc<InputRows>>,
-    /// For each input of the current window its number here, once it has one.
+    /// For each input of the window its number here, once it has one.
     numbers: Vec<Option<u32>>,
     rows: Vec<InputRow>,
     nested: [Vec<i32>; 3],
@@ -40,12 +40,7 @@ impl PendingRows {
         Size { rows: self.rows.len(), bytes: self.bytes }
     }
 
-    /// Prepares for rows of a new window.
-    pub(super) fn begin_window(&mut self) {
-        self.numbers.clear();
-    }
-
-    /// Adds a trace of the current window, or a part of a large one.
+    /// Adds a trace of the window, or a part of a large one.
     pub(super) fn add(&mut self, window: &MergeWindow, rows: Range<usize>) {
         let Self { inputs, numbers, .. } = self;
         numbers.resize(window.inputs.len(), None);
@@ -94,27 +89,21 @@ impl PendingRows {
         batch_of(self.columns(target, (0..target.schema.fields().len()).collect())?, target)
     }
 
-    /// Drops the traces that the filter does not keep, and returns the number of their rows. `batch` has all rows; the
-    /// first `checked` are known to be kept.
+    /// Drops the traces that the filter does not keep, and returns the number of their rows. `batch` has all rows.
     pub(super) fn drop_traces(
         &mut self,
         filter: &dyn KeepTraces,
         batch: &RecordBatch,
-        checked: usize,
     ) -> Result<u64, BlockError> {
-        if checked == batch.num_rows() {
-            return Ok(0);
-        }
-        let new = batch.slice(checked, batch.num_rows() - checked);
-        let runs = trace_runs(&new)?;
-        let kept = filter.keep(&new, &runs).map_err(|source| BlockError::Keep { source: source.into() })?;
+        let runs = trace_runs(batch)?;
+        let kept = filter.keep(batch, &runs).map_err(|source| BlockError::Keep { source: source.into() })?;
         if kept.len() != runs.len() {
             let source: Box<dyn Error + Send + Sync> = "it decided about another number of traces".into();
             return Err(BlockError::Keep { source: source.into() });
         }
         let mut keep = vec![true; batch.num_rows()];
         for (trace, _) in kept.iter().enumerate().filter(|(_, kept)| !**kept) {
-            runs.rows_of(trace).for_each(|row| keep[checked + row] = false);
+            runs.rows_of(trace).for_each(|row| keep[row] = false);
         }
         self.retain(&keep);
         Ok((keep.len() - self.rows.len()) as u64)
@@ -146,15 +135,5 @@ impl PendingRows {
         let decoded = self.bytes / self.rows.len().max(1);
         let message = self.inputs.iter().map(|input| input.row_bytes().message).max().unwrap_or(0);
         InputRows::memory(self.batch(target)?, RowBytes { decoded, message })
-    }
-
-    /// The same rows, [in memory](Self::in_memory).
-    pub(super) fn copied_out(self, target: &OutputSchema) -> Result<Self, BlockError> {
-        if self.rows.is_empty() {
-            return Ok(Self::default());
-        }
-        let (inputs, rows) = (vec![Arc::new(self.in_memory(target)?)], 0..self.rows.len() as u32);
-        let (rows, roots) = (rows.clone().map(|row| (0, row)).collect(), rows.collect());
-        Ok(Self { inputs, numbers: Vec::new(), rows, roots, ..self })
     }
 }

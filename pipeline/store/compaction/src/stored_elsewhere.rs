@@ -210,11 +210,11 @@ impl StoredElsewhere {
     async fn of_rows(scan: &BlockScan, group: usize, rows: Vec<InputRow>) -> Result<Self, BlockError> {
         let columns = retry(|| scan.promoted()).await?;
         let loaded = retry(|| scan.load(group)).await?;
-        let all_rows = 0..scan.rows(group);
+        let all_rows = scan.rows(group);
 
         let hash = move || {
             let target = OutputSchema::choose(&[columns], 1, usize::MAX);
-            let input = [Arc::new(InputRows::stored(Arc::new(loaded), all_rows, &target)?)];
+            let input = [Arc::new(InputRows::stored(loaded, all_rows, &target)?)];
 
             let traces = rows.iter().map(|(_, row)| input[0].traces()[*row as usize]).collect();
             let mut contents = Vec::with_capacity(rows.len());

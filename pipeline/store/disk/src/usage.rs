@@ -83,7 +83,7 @@ impl Measurement {
         Self { usage: Usage { volume, ..Usage::default() }, blocks: HashMap::new() }
     }
 
-    /// Counts a file by its path in the data folder, such as `store/ledger/layout.json`. A file is Vivace's own only if
+    /// Counts a file by its path in the data folder, such as `store/ledger/claim.json`. A file is Vivace's own only if
     /// it has both the place and the name of one.
     pub fn add(&mut self, path: &str, bytes: u64) {
         // The store writes a file under its name with `#` and a number, and then renames it.

@@ -47,8 +47,8 @@ pub struct BlockMeta {
     pub kept_minutes: KeptMinutes,
 }
 
-/// An age in minutes; 0 if it is unknown. Version 0.4 leaves it out of its snapshots, so blocks that differ only in it
-/// are equal.
+/// An age in minutes; 0 if it is unknown. Snapshots of release 0.4 lack it even if the entry has it, so blocks that
+/// differ only in it are equal.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct KeptMinutes(pub u32);
 
@@ -141,10 +141,6 @@ const fn is_zero(number: &u32) -> bool {
 
 /// The folder of all blocks.
 const BLOCKS: &str = "blocks";
-
-pub(crate) fn blocks_folder() -> Path {
-    Path::from(BLOCKS)
-}
 
 /// Path of a text that explains the folder of blocks to people. It is not a block.
 #[must_use]

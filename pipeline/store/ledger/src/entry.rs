@@ -6,8 +6,8 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, TooNew, UnixNanos, c
 
 use crate::{BlockMeta, Violation};
 
-/// Version of the entry format. Raise it with each new kind of entry, and when the meaning of a field changes. Older
-/// versions do not know additional fields, and ignore them.
+/// Version of the entry format. Raise it with each new kind of entry, and when the meaning of a field changes.
+/// Readers ignore unknown fields, so an optional field needs no new version.
 pub(crate) const ENTRY_VERSION: u32 = 1;
 
 /// One numbered entry of a chain, as it lies in object storage.

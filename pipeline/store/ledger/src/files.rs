@@ -60,26 +60,6 @@ impl Files {
         }
     }
 
-    /// One attempt to create or replace an object.
-    pub(crate) async fn put_once(&self, path: &Path, content: Bytes) -> Result<(), Error> {
-        answered(self.store.put(path, PutPayload::from_bytes(content))).await.map(drop)
-    }
-
-    /// One attempt to find out whether an object exists.
-    pub(crate) async fn exists_once(&self, path: &Path) -> Result<bool, LedgerError> {
-        match answered(self.store.head(path)).await {
-            Ok(_) => Ok(true),
-            Err(Error::NotFound { .. }) => Ok(false),
-            Err(error) => Err(unavailable("look for", path, error)),
-        }
-    }
-
-    /// One attempt to find out whether a folder has others in it.
-    pub(crate) async fn has_folders_once(&self, folder: &Path) -> Result<bool, LedgerError> {
-        let listed = answered(self.store.list_with_delimiter(Some(folder))).await;
-        Ok(!listed.map_err(|error| unavailable("list", folder, error))?.common_prefixes.is_empty())
-    }
-
     /// One attempt to read an object; `None` if there is none.
     pub(crate) async fn read_once(&self, path: &Path, bytes_max: u64) -> Result<Option<Bytes>, ReadError> {
         let read = async {

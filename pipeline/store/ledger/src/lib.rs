@@ -2,8 +2,7 @@
 //! that of Delta Lake: a chain of numbered entries, appended by conditional puts, with snapshots. Readers take an
 //! immutable [`View`] of it.
 //! Owns: the format and names of entries and snapshots, the rules for entries, appending while others do the same and
-//! the store loses responses, the newest state of every partition in memory, and which layout of blocks the bucket
-//! wants ([`LayoutKeeper`]).
+//! the store loses responses, and the newest state of every partition in memory.
 //! Does not own: the content of blocks (only the names of their files), when to seal, compact or expire a block, recent
 //! data, the topic with notifications.
 //! Guarantee: the chain of a partition has no gap and no overlap, and a proposal is in it at most once, whatever races
@@ -20,8 +19,6 @@ mod entry;
 mod error;
 mod files;
 pub mod invariants;
-mod layout_file;
-mod layout_keeper;
 mod memory;
 mod metrics;
 mod operated;
@@ -46,8 +43,6 @@ pub use blocks::{Blocks, Retired, RetiredBlocks};
 pub use chain::{Chain, Remains};
 pub use entry::{Entry, EntryBody, Fingerprint, Proposal, Rejected, Truncation};
 pub use error::LedgerError;
-pub use layout_file::LayoutFile;
-pub use layout_keeper::LayoutKeeper;
 pub use memory::LedgerMemory;
 pub use metrics::Metrics;
 pub use paths::{RETENTION_CONFIRMATION_FILE, RETENTION_FILE, ledger_folder};

@@ -249,8 +249,8 @@ mod tests {
         assert_eq!(decode(json, 100), Err(Violation::Version { found: 2 }));
     }
 
-    /// An older version that ignores a new field would write snapshots without it. If this test fails, raise
-    /// [`SNAPSHOT_VERSION`] and change the list.
+    /// Stored snapshots lack a new field. If this test fails, change the list, and raise [`SNAPSHOT_VERSION`] unless
+    /// the absence of the field has a safe meaning.
     #[test]
     fn a_new_field_is_a_new_version() {
         let json: serde_json::Value = serde_json::from_slice(&encode(&state())).unwrap();

@@ -123,7 +123,7 @@ pub enum Violation {
         /// Why.
         reason: &'static str,
     },
-    /// A compaction whose rows do not add up, or one that lost all of a tenant's.
+    /// A compaction whose rows do not add up.
     #[error("it merges {before} rows of tenant {tenant} into {after} and leaves {left_out} out")]
     Rows {
         /// The tenant.

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use vivace_model::block::BlockLayout;
 use vivace_model::{Overrides, RetentionOverrides, TenantLimits, TenantOverrides};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::Status;
@@ -57,7 +56,7 @@ fn a_merge_keeps_what_may_still_be_resent_however_short_the_retention_is() {
     let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
     let data = spans(&[(1, ago(minutes(10)).0), (2, ago(minutes(16)).0)]);
     block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
-    let batch = block.seal(BlockLayout::ById).batches().remove(0);
+    let batch = block.seal().batches().remove(0);
 
     let filter = RetentionFilter { retention, now: NOW, end_max: NOW, split: HashMap::new() };
     assert_eq!(filter.keep(&batch, &trace_runs(&batch).unwrap()).unwrap(), [true, false]);
@@ -74,7 +73,7 @@ fn a_failure_without_a_status_is_kept_as_an_error() {
 
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
         block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
-        let batch = block.seal(BlockLayout::ById).batches().remove(0);
+        let batch = block.seal().batches().remove(0);
 
         assert_eq!(classes().lifetimes(&batch, &trace_runs(&batch).unwrap()).unwrap()[0].keep, expected);
     }
@@ -130,7 +129,7 @@ fn traces_are_selected_by_any_attribute_of_a_large_resource() {
     data.resource_spans[0].resource = Some(Resource { attributes, ..Resource::default() });
     let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
     block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
-    let batch = block.seal(BlockLayout::ByTime).batches().remove(0);
+    let batch = block.seal().batches().remove(0);
     for (query, kept) in [
         ("{ resource.key.000 = 0 }", true),
         ("{ resource.key.699 = 699 }", true),

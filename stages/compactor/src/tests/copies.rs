@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use vivace_model::block::BlockLayout;
+use vivace_ledger::EntryBody;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_testkit::attribute;
 
@@ -26,30 +26,35 @@ async fn compact_all(fixture: &mut Fixture) {
 
 #[test]
 fn an_import_that_is_repeated_on_another_day_is_stored_once() {
-    for layout in [BlockLayout::ById, BlockLayout::ByTime] {
-        paused(async {
-            let mut fixture = Fixture::new(1).await;
-            fixture.switch(layout).await;
-            // With several row groups, Bloom filters are asked.
-            fixture.block.row_group_rows_max = 8;
-            let first = fixture.now().0 - 1000 * SECOND;
-            fixture.ingest_spans(&starts(first, 1..100)).await;
+    paused(async {
+        let mut fixture = Fixture::new(1).await;
+        // With several row groups, Bloom filters are asked.
+        fixture.block.row_group_rows_max = 8;
+        let first = fixture.now().0 - 1000 * SECOND;
+        fixture.ingest_spans(&starts(first, 1..100)).await;
 
-            fixture.pass_days(1).await;
-            fixture.ingest_spans(&starts(first, 1..100)).await;
-            compact_all(&mut fixture).await;
-            assert_eq!(fixture.spans().await, starts(first, 1..100));
-            assert_eq!(fixture.state().await.live().len(), 1);
+        fixture.pass_days(1).await;
+        fixture.ingest_spans(&starts(first, 1..100)).await;
+        compact_all(&mut fixture).await;
+        assert_eq!(fixture.spans().await, starts(first, 1..100));
+        assert_eq!(fixture.state().await.live().len(), 1);
 
-            fixture.pass_days(1).await;
-            for traces in [90..110, 100..120, 20..30] {
-                fixture.ingest_spans(&starts(first, traces)).await;
-            }
-            compact_all(&mut fixture).await;
-            assert_eq!(fixture.spans().await, starts(first, 1..120));
-            assert_eq!(fixture.metrics.duplicates.get(), 99 + 10 + 10 + 10);
+        fixture.pass_days(1).await;
+        for traces in [90..110, 100..120, 20..30] {
+            fixture.ingest_spans(&starts(first, traces)).await;
+        }
+        compact_all(&mut fixture).await;
+        assert_eq!(fixture.spans().await, starts(first, 1..120));
+        assert_eq!(fixture.metrics.duplicates.get(), 99 + 10 + 10 + 10);
+
+        let dropped = fixture.entries().await.into_iter().filter_map(|entry| match entry.body {
+            EntryBody::Compacted { duplicates, expired, .. } => Some((duplicates, expired)),
+            _ => None,
         });
-    }
+        let (duplicates, expired): (Vec<u64>, Vec<u64>) = dropped.unzip();
+        assert_eq!(duplicates.iter().sum::<u64>(), fixture.metrics.duplicates.get());
+        assert_eq!(expired.iter().sum::<u64>(), 0);
+    });
 }
 
 #[test]

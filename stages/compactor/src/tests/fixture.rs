@@ -16,10 +16,10 @@ use vivace_block::{BlockReader, ReaderConfig, write_block};
 use vivace_doubles::log::MemoryLog;
 use vivace_doubles::store::{Faults, FaultyStore};
 use vivace_ledger::invariants::{ChainCheck, check_chain};
-use vivace_ledger::{BlockMeta, Chain, Entry, EntryBody, LayoutFile, LayoutKeeper, PartitionState, Proposal};
+use vivace_ledger::{BlockMeta, Chain, Entry, EntryBody, PartitionState, Proposal};
 use vivace_log::{Log, NewRecord, TopicsConfig};
 use vivace_memory::Governor;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::scan::Projection;
 use vivace_model::{
     BlockId, ByteSize, Clock, Limits, Offset, OffsetRange, Overrides, Partition, RetentionLimits, Sharding,
@@ -91,7 +91,6 @@ impl Fixture {
             inputs_min: 3,
             inputs_max: 6,
             block_bytes_max: ByteSize::mib(64),
-            input_rows_max: 20,
             look_every: Duration::from_secs(30),
             grace: Duration::from_secs(300),
             ..Config::default()
@@ -126,7 +125,6 @@ impl Fixture {
         let dependencies = Dependencies {
             log: Arc::<MemoryLog>::clone(&self.log),
             store: Arc::new(self.store.clone()),
-            layout: LayoutKeeper::default(),
             store_clock: self.store_clock,
             clock: Arc::<SimulatedClock>::clone(&self.clock),
             // A new name each time: two proposals with the same name would count as one.
@@ -216,8 +214,7 @@ impl Fixture {
         assert_eq!(appended.spans, data.resource_spans[0].scope_spans[0].spans.len());
         let state = self.refreshed_state().await;
         let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
-        let layout = LayoutKeeper::default().current(self.store.inner()).await;
-        let (now, sealed) = (self.now(), block.seal(layout));
+        let (now, sealed) = (self.now(), block.seal());
         let description = BlockDescription {
             tenant: self.tenant.clone(),
             partition: PARTITION,
@@ -283,21 +280,6 @@ impl Fixture {
         }
         found.sort_unstable();
         found
-    }
-
-    /// Makes the bucket ask for this layout.
-    pub(super) async fn switch(&self, layout: BlockLayout) {
-        LayoutFile::new(Arc::clone(self.store.inner())).write(layout).await.unwrap();
-    }
-
-    /// The layout of each live block.
-    pub(super) async fn layouts(&self) -> Vec<BlockLayout> {
-        let (store, metrics) = (Arc::clone(self.store.inner()), vivace_block::Metrics::default());
-        let (reader, mut layouts) = (BlockReader::new(store, ReaderConfig::default(), metrics), Vec::new());
-        for block in &self.state().await.live().to_vec() {
-            layouts.push(reader.open(&block.path(), block.bytes).await.unwrap().layout());
-        }
-        layouts
     }
 
     /// All files of blocks, sorted.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 use vivace_block::{BlockReader, BlockScan, ReaderConfig};
 use vivace_memory::{Governor, Part, Shares};
-use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, RetentionLimits};
 use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{Span, Status};
@@ -65,13 +64,11 @@ const WIDE_SPANS_PER_BLOCK: usize = 1000;
 const TEXT_BYTES: usize = 4000;
 
 /// A compactor that can rewrite only 4 MiB at once.
-async fn with_little_memory(layout: BlockLayout) -> Fixture {
+async fn with_little_memory() -> Fixture {
     let mut fixture = Fixture::new(1).await;
     let parts = Part::ALL.map(|part| (part, 18 * MIB, 0));
     fixture.memory = Governor::new(Shares::exact(64 * MIB, &parts));
     fixture.config.digests_enabled = false;
-    fixture.config.input_rows_max = 10_000;
-    fixture.switch(layout).await;
     fixture
 }
 
@@ -120,25 +117,20 @@ fn long_strings_are_reserved_and_rewritten_in_small_row_groups_wherever_they_are
     ];
 
     for (number, shape) in shapes.into_iter().enumerate() {
-        for layout in [BlockLayout::ByTime, BlockLayout::ById] {
-            paused(async {
-                let mut fixture = with_little_memory(layout).await;
-                for first in [0, 1, 2].map(|block| block * WIDE_SPANS_PER_BLOCK) {
-                    ingest_wide_spans(&fixture, first..first + WIDE_SPANS_PER_BLOCK, shape).await;
-                }
+        paused(async {
+            let mut fixture = with_little_memory().await;
+            for first in [0, 1, 2].map(|block| block * WIDE_SPANS_PER_BLOCK) {
+                ingest_wide_spans(&fixture, first..first + WIDE_SPANS_PER_BLOCK, shape).await;
+            }
 
-                fixture.start("a");
-                sleep(Duration::from_secs(600)).await;
+            fixture.start("a");
+            sleep(Duration::from_secs(600)).await;
 
-                let rows = row_groups(&fixture).await;
-                assert_eq!(rows.iter().sum::<usize>(), 3 * WIDE_SPANS_PER_BLOCK);
-                assert!(
-                    rows.iter().all(|rows| rows * TEXT_BYTES <= 5 * MIB),
-                    "shape {number}, {layout:?}: {rows:?}"
-                );
-                assert!(fixture.memory.peak(Part::Decode) >= 16 * MIB, "shape {number}, {layout:?}");
-            });
-        }
+            let rows = row_groups(&fixture).await;
+            assert_eq!(rows.iter().sum::<usize>(), 3 * WIDE_SPANS_PER_BLOCK);
+            assert!(rows.iter().all(|rows| rows * TEXT_BYTES <= 5 * MIB), "shape {number}: {rows:?}");
+            assert!(fixture.memory.peak(Part::Decode) >= 16 * MIB, "shape {number}");
+        });
     }
 }
 
@@ -147,7 +139,7 @@ fn wide_traces_that_go_on_through_blocks_of_narrow_ones_are_not_rewritten_at_onc
     const SPANS_PER_BLOCK: usize = 8000;
 
     paused(async {
-        let mut fixture = with_little_memory(BlockLayout::ByTime).await;
+        let mut fixture = with_little_memory().await;
         let of_sessions = |span: &mut Span, number: usize, text: String| {
             if number.is_multiple_of(4) {
                 span.trace_id = (number as u128 % 80 + 1).to_be_bytes().into();
@@ -185,26 +177,24 @@ fn a_trace_that_is_rewritten_in_parts_is_kept_whole_for_an_error_in_one_and_expi
     ];
 
     for (number, shape) in shapes.into_iter().enumerate() {
-        for layout in [BlockLayout::ByTime, BlockLayout::ById] {
-            paused(async {
-                let mut fixture = with_little_memory(layout).await;
-                let of_two_traces = |span: &mut Span, number: usize, text: String| {
-                    span.trace_id = vec![1 + (number % 2) as u8; 16];
-                    span.status = (number == 0).then(|| Status { code: 2, message: String::new() });
-                    shape(span, text);
-                };
-                ingest_wide_spans(&fixture, 0..4000, of_two_traces).await;
+        paused(async {
+            let mut fixture = with_little_memory().await;
+            let of_two_traces = |span: &mut Span, number: usize, text: String| {
+                span.trace_id = vec![1 + (number % 2) as u8; 16];
+                span.status = (number == 0).then(|| Status { code: 2, message: String::new() });
+                shape(span, text);
+            };
+            ingest_wide_spans(&fixture, 0..4000, of_two_traces).await;
 
-                fixture.retention =
-                    RetentionLimits { keep: days(1), errors: days(30), ..RetentionLimits::default() };
-                fixture.config.look_every = Duration::from_hours(1);
-                fixture.start("a");
-                fixture.pass_days(4).await;
+            fixture.retention =
+                RetentionLimits { keep: days(1), errors: days(30), ..RetentionLimits::default() };
+            fixture.config.look_every = Duration::from_hours(1);
+            fixture.start("a");
+            fixture.pass_days(4).await;
 
-                let rows = row_groups(&fixture).await;
-                assert!(rows.len() > 1, "shape {number}, {layout:?}: {rows:?}");
-                assert_eq!(rows.iter().sum::<usize>(), 2000, "shape {number}, {layout:?}");
-            });
-        }
+            let rows = row_groups(&fixture).await;
+            assert!(rows.len() > 1, "shape {number}: {rows:?}");
+            assert_eq!(rows.iter().sum::<usize>(), 2000, "shape {number}");
+        });
     }
 }

@@ -60,7 +60,6 @@ impl Fixture {
 fn a_busy_tenant_is_counted_once_and_before_its_merges() {
     paused(async {
         let mut fixture = Fixture::new(1).await;
-        fixture.config.input_rows_max = 100_000;
         fixture.start("a");
         sleep(HOUR + MINUTE / 4).await;
 
@@ -84,7 +83,6 @@ fn merges_cause_no_further_adds() {
     paused(async {
         let mut fixture = Fixture::new(7).await;
         fixture.config.inputs_min = 2;
-        fixture.config.input_rows_max = 100_000;
         fixture.start("a");
         sleep(HOUR + MINUTE / 20).await;
 

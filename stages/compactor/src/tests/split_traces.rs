@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use vivace_model::block::BlockLayout;
 use vivace_model::{MatchingTraces, RetentionLimits, SlowTraces};
 use vivace_proto::otlp::trace::Status;
 
@@ -13,10 +12,9 @@ use crate::testing::{days, spans};
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// A block every 20 hours, with spans of these traces and names. A span named "root" is the parent of the others.
-async fn with_blocks(layout: BlockLayout, blocks: &[&[(u8, &str)]]) -> Fixture {
+async fn with_blocks(blocks: &[&[(u8, &str)]]) -> Fixture {
     let mut fixture = Fixture::new(1).await;
     fixture.config.look_every = HOUR;
-    fixture.switch(layout).await;
     tokio::time::sleep(23 * HOUR).await;
     for (number, block) in (100..).zip(blocks) {
         let mut data = spans(&block.iter().map(|(trace, _)| (*trace, fixture.now().0)).collect::<Vec<_>>());
@@ -61,12 +59,10 @@ fn each_class_goes_by_the_whole_trace() {
         (RetentionLimits { slow, ..RetentionLimits::default() }, vec![1, 1, 2, 2, 3, 3, 4, 4]),
         (RetentionLimits { matching, ..RetentionLimits::default() }, vec![3, 3]),
     ] {
-        for layout in [BlockLayout::ByTime, BlockLayout::ById] {
-            paused(async {
-                let mut fixture = with_blocks(layout, &[&first, &second]).await;
-                assert_eq!(kept(&mut fixture, classes.clone()).await, expected, "{layout:?}");
-            });
-        }
+        paused(async {
+            let mut fixture = with_blocks(&[&first, &second]).await;
+            assert_eq!(kept(&mut fixture, classes).await, expected);
+        });
     }
 }
 
@@ -75,7 +71,7 @@ fn a_trace_of_several_days_is_kept_for_an_error_at_either_end() {
     paused(async {
         let steps = [(1, "step"), (2, "step"), (3, "step")];
         let (first, last) = ([(1, "failed"), (2, "root"), (3, "root")], [(1, "root"), (2, "failed")]);
-        let mut fixture = with_blocks(BlockLayout::ByTime, &[&first, &steps, &steps, &last]).await;
+        let mut fixture = with_blocks(&[&first, &steps, &steps, &last]).await;
         assert_eq!(kept(&mut fixture, errors()).await, [1, 1, 1, 1, 2, 2, 2, 2]);
     });
 }
@@ -83,7 +79,7 @@ fn a_trace_of_several_days_is_kept_for_an_error_at_either_end() {
 #[test]
 fn no_trace_is_dropped_beside_a_block_that_cannot_be_read() {
     paused(async {
-        let mut fixture = with_blocks(BlockLayout::ByTime, &[&[(1, "root")], &[(1, "failed")]]).await;
+        let mut fixture = with_blocks(&[&[(1, "root")], &[(1, "failed")]]).await;
         let (store, path) = (fixture.store.inner(), fixture.live_files().await.remove(1));
         let size = store.head(&path).await.unwrap().size;
         store.put(&path, vec![0_u8; size as usize].into()).await.unwrap();

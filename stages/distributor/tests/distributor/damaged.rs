@@ -14,7 +14,6 @@ use rand_chacha::ChaCha8Rng;
 use reqwest::Client;
 use vivace_log::NewRecord;
 use vivace_model::TenantId;
-use vivace_model::block::BlockLayout;
 use vivace_sample::{Options, Shop};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
@@ -131,7 +130,7 @@ fn stored(records: &[NewRecord]) -> usize {
     }
     if !block.is_empty() {
         let rows = block.rows() as u64;
-        assert_eq!(block.seal(BlockLayout::ByTime).stats.rows, rows);
+        assert_eq!(block.seal().stats.rows, rows);
     }
     spans
 }

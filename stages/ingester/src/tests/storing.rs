@@ -44,9 +44,7 @@ async fn a_block_says_how_its_records_were_spread_if_all_were_alike() {
         let records = (0..10).map(|number| {
             let mut record = record(&[number]);
             let sharding = shardings[usize::from(number == 7)];
-            // Records of this release and of the next one may be in one block.
-            let name = if number % 2 == 0 { Sharding::HEADER } else { Sharding::HEADER_NEXT };
-            record.headers.push((name.to_owned(), sharding.into()));
+            record.headers.push((Sharding::HEADER.to_owned(), sharding.into()));
             record
         });
         rig.append(records.collect()).await;

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use prost::Message;
-use vivace_block::write_block;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_block::{with_version, write_block};
+use vivace_model::block::BlockDescription;
 use vivace_model::scan::Projection;
 use vivace_model::schema::{AttributeScope, fixed_fields};
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId, UnixNanos};
@@ -16,7 +16,7 @@ use vivace_proto::internal::{
     SeriesKind, TracesKind,
 };
 use vivace_proto::otlp::trace::{ResourceSpans, Span, Status, TracesData};
-use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, decode_batches, encode_batch};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, SealedBlock, decode_batches, encode_batch};
 use vivace_testkit::{attribute, of_service};
 
 use super::fixture::{Fixture, PARTITION};
@@ -79,7 +79,7 @@ fn open(spans: &[TestSpan], config: &BlockConfig) -> OpenBlock {
 /// Stores a block of these spans, with `rows` rows in each row group.
 pub(super) async fn store(fixture: &Fixture, path: &str, spans: &[TestSpan], rows: usize) -> ScanBlock {
     let config = BlockConfig { row_group_rows_max: rows, ..BlockConfig::default() };
-    store_as(fixture, path, spans, &config, BlockLayout::ByTime).await
+    store_as(fixture, path, spans, &config).await
 }
 
 pub(super) async fn store_as(
@@ -87,8 +87,22 @@ pub(super) async fn store_as(
     path: &str,
     spans: &[TestSpan],
     config: &BlockConfig,
-    layout: BlockLayout,
 ) -> ScanBlock {
+    let file = file(&open(spans, config).seal(), config);
+    put(fixture, path, file, spans.len()).await
+}
+
+/// Stores a block of version 2: all its spans are sorted by trace id, and cut into row groups of `rows` rows.
+pub(super) async fn store_by_id(fixture: &Fixture, path: &str, spans: &[TestSpan], rows: usize) -> ScanBlock {
+    let config = BlockConfig::default();
+    let sealed = open(spans, &config).seal();
+    let all = sealed.batches().remove(0);
+    let starts = (0..spans.len()).step_by(rows);
+    let sealed = sealed.with_batches(starts.map(|start| all.slice(start, rows.min(spans.len() - start))));
+    put(fixture, path, with_version(&file(&sealed, &config), 2), spans.len()).await
+}
+
+fn file(sealed: &SealedBlock, config: &BlockConfig) -> Vec<u8> {
     let description = BlockDescription {
         tenant: TenantId::default(),
         partition: PARTITION,
@@ -97,12 +111,14 @@ pub(super) async fn store_as(
         level: 0,
         created: UnixNanos(1),
     };
+    write_block(sealed, &description, config).unwrap().to_vec()
+}
 
-    let file = write_block(&open(spans, config).seal(layout), &description, config).unwrap();
+async fn put(fixture: &Fixture, path: &str, file: Vec<u8>, rows: usize) -> ScanBlock {
     let bytes = file.len() as u64;
     fixture.store.put(&Path::from(path), PutPayload::from(file)).await.unwrap();
 
-    let block = BlockRef { path: path.into(), bytes, rows: spans.len() as u64 };
+    let block = BlockRef { path: path.into(), bytes, rows: rows as u64 };
     ScanBlock { block: Some(block), row_groups: Vec::new() }
 }
 

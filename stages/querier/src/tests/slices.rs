@@ -5,7 +5,6 @@ use std::ops::Range;
 use vivace_digest::hash_index::{IndexBuilder, Location};
 use vivace_digest::{DigestFolder, DigestId, SectionKind, trace_ids};
 use vivace_memory::{Governor, Part, Shares};
-use vivace_model::block::BlockLayout;
 use vivace_model::{Partition, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
@@ -18,7 +17,7 @@ use vivace_spans::BlockConfig;
 use super::fixture::{FakeIngester, Fixture};
 use super::search_fixture::{
     SECOND, START, TestSpan, columns, counted, encoded, found, ids, job, run, series, store, store_as,
-    test_span, traces, with_recent,
+    store_by_id, test_span, traces, with_recent,
 };
 use crate::Config;
 
@@ -60,8 +59,7 @@ const FULL_TRACE_QUERIES: [&str; 12] = [
 ];
 
 async fn sliced(fixture: &Fixture, path: &str, spans: &[TestSpan], slice_rows: usize) -> ScanBlock {
-    store_as(fixture, path, spans, &BlockConfig { slice_rows, ..BlockConfig::default() }, BlockLayout::ByTime)
-        .await
+    store_as(fixture, path, spans, &BlockConfig { slice_rows, ..BlockConfig::default() }).await
 }
 
 /// A job as the query-frontend plans it, for a range in seconds.
@@ -93,7 +91,7 @@ fn scattered(seed: u64) -> Vec<Vec<TestSpan>> {
 }
 
 #[tokio::test]
-async fn the_newest_full_traces_are_the_first_of_all_in_each_layout() {
+async fn the_newest_full_traces_are_the_first_of_all_by_time_and_by_id() {
     for seed in 0..2 {
         let fixture = Fixture::new(Config::default(), &[]).await;
         let parts = scattered(seed);
@@ -103,10 +101,7 @@ async fn the_newest_full_traces_are_the_first_of_all_in_each_layout() {
         let mut by_id = Vec::new();
         for (number, spans) in parts.iter().enumerate() {
             by_time.push(sliced(&fixture, &format!("by time {number}"), spans, 12).await);
-            let config = BlockConfig { row_group_rows_max: 25, ..BlockConfig::default() };
-            by_id.push(
-                store_as(&fixture, &format!("by id {number}"), spans, &config, BlockLayout::ById).await,
-            );
+            by_id.push(store_by_id(&fixture, &format!("by id {number}"), spans, 25).await);
         }
 
         for range in [0..3000, 200..700, 900..1200, 1700..2300] {
@@ -137,14 +132,9 @@ fn steady() -> Vec<TestSpan> {
 }
 
 /// The traces of a job and its metrics, with empty caches. Slices have ten traces.
-async fn first_answer(
-    search: Search,
-    range: Range<u64>,
-    layout: BlockLayout,
-) -> (Vec<FoundTrace>, SearchJobMetrics) {
+async fn first_answer(search: Search, range: Range<u64>) -> (Vec<FoundTrace>, SearchJobMetrics) {
     let fixture = Fixture::new(Config::default(), &[]).await;
-    let config = BlockConfig { row_group_rows_max: 20, ..BlockConfig::default() };
-    let block = store_as(&fixture, "block", &steady(), &config, layout).await;
+    let block = store(&fixture, "block", &steady(), 20).await;
 
     match run(&fixture, ranged(search, &range, &[block])).await {
         (Found::Traces(found), metrics, _) => (found.traces, metrics),
@@ -156,14 +146,13 @@ async fn first_answer(
 async fn a_search_of_any_age_inspects_few_slices() {
     for query in ["{ name = `b` }", "{ name = `a` } > { name = `b` }", "{ } | count() > 1"] {
         for (range, newest) in [(0..3000, 240), (2100..2400, 239), (700..1050, 104)] {
-            let (found, metrics) = first_answer(traces(query, 3), range.clone(), BlockLayout::ByTime).await;
+            let (found, metrics) = first_answer(traces(query, 3), range.clone()).await;
             assert_eq!(
                 found.iter().map(|trace| trace.trace_id[0]).collect::<Vec<_>>(),
                 [newest, newest - 1, newest - 2]
             );
             assert!(metrics.row_groups_inspected <= 3, "{query}, {range:?}: {metrics:?}");
             assert!(metrics.row_groups_skipped >= 20, "{query}, {range:?}: {metrics:?}");
-            assert_eq!(found, first_answer(traces(query, 3), range, BlockLayout::ById).await.0);
         }
     }
 }
@@ -208,7 +197,7 @@ async fn a_trace_is_followed_if_only_its_slices_together_are_long() {
 #[tokio::test]
 async fn trace_ids_are_read_only_for_results_that_name_traces() {
     let inspected = async |search| {
-        let (_, metrics) = first_answer(search, 0..3000, BlockLayout::ByTime).await;
+        let (_, metrics) = first_answer(search, 0..3000).await;
         (metrics.spans_inspected, metrics.traces_inspected)
     };
 
@@ -229,9 +218,7 @@ async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
             whole.push(store(&fixture, &format!("whole {number}"), spans, 100_000).await);
             // Traces have up to 11 spans, so many go on in a page that is not read.
             let config = BlockConfig { page_rows_max: 2 << seed, ..BlockConfig::default() };
-            paged.push(
-                store_as(&fixture, &format!("paged {number}"), spans, &config, BlockLayout::ByTime).await,
-            );
+            paged.push(store_as(&fixture, &format!("paged {number}"), spans, &config).await);
         }
 
         for query in [

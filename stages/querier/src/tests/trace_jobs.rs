@@ -5,7 +5,7 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use tonic::{Code, Request};
 use vivace_block::{as_newer_version, write_block};
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId, UnixNanos};
 use vivace_proto::internal::querier_server::Querier as _;
 use vivace_proto::internal::trace_job::Source;
@@ -22,7 +22,7 @@ async fn store(fixture: &Fixture, path: &str, spans: &[(u8, &str)]) -> BlockRef 
     let tenant = TenantId::default();
     let mut open = OpenBlock::new(tenant.clone(), &config);
     assert_eq!(open.append(&encoded(spans), &mut DuplicateFilter::new(1)).spans, spans.len());
-    let sealed = open.seal(BlockLayout::ByTime);
+    let sealed = open.seal();
 
     let description = BlockDescription {
         tenant,

@@ -1,6 +1,6 @@
 //! The current code goes on with what earlier releases left in their data folders, and answers as they did.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -14,9 +14,10 @@ use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::{LIMIT, golden};
-use crate::layout::{ADVICE, layout};
 use crate::running::{self, Running};
 
+/// A file of releases 0.3 to 0.7, which nothing reads or copies.
+const LAYOUT_FILE: &str = "store/ledger/layout.json";
 /// The start of the path of the query that counts can answer.
 const HOURLY_COUNTS: &str = "/api/metrics/query_range?step=3600&";
 
@@ -40,12 +41,13 @@ async fn data_of_earlier_releases_is_read() {
 async fn data_of_earlier_releases_is_backed_up_and_restored() {
     for archive in golden() {
         let (old, [backup, new]) = (unpack(&archive), [(); 2].map(|()| tempfile::tempdir().unwrap()));
+        fs::write(old.path().join(LAYOUT_FILE), "damaged").unwrap();
         for (data, command) in [(&old, "backup"), (&new, "restore")] {
             let output = vivace(data.path()).arg(command).arg(backup.path()).output().unwrap();
             assert!(output.status.success(), "{}: {output:?}", archive.display());
         }
         audit(&archive, new.path());
-        assert_eq!(layout(new.path(), &[]), layout(old.path(), &[]));
+        assert!(!new.path().join(LAYOUT_FILE).exists());
         compare_answers(&archive, old.path(), &Running::start(&mut vivace(new.path())).await, "/api/").await;
     }
 }
@@ -77,6 +79,7 @@ async fn backups_of_earlier_releases_are_restored_and_continued() {
 
         for restored in [newest, first] {
             audit(&archive, &restored);
+            assert!(!restored.join(LAYOUT_FILE).exists());
             compare_answers(&archive, old.path(), &Running::start(&mut vivace(&restored)).await, "/api/")
                 .await;
         }
@@ -181,7 +184,6 @@ async fn check(archive: &Path, receiver: u16) {
         |tick: &PathBuf| serde_json::from_slice::<Value>(&fs::read(tick).unwrap()).unwrap()["seed"].take();
     let last_tick = last_tick.map(|tick| (seed(&tick), tick));
     audit(archive, data.path());
-    let by_id = newest_version(data.path()) < b'3';
 
     let url = format!("http://127.0.0.1:{receiver}");
     let mut process =
@@ -198,17 +200,14 @@ async fn check(archive: &Path, receiver: u16) {
     // It stores what was only in the log, so the ledger has entries of both versions.
     process.stop().await;
     audit(archive, data.path());
-    assert_eq!(process.log().matches(ADVICE).count(), usize::from(by_id), "{}", process.log());
-    let kept = if by_id { ("by-id", b'2') } else { ("by-time", b'3') };
-    assert_eq!((layout(data.path(), &[]).as_str(), newest_version(data.path())), kept);
-    assert_eq!(layout(data.path(), &["by-time"]), "by-time");
+    assert_eq!(versions(data.path()).last(), Some(&b'3'));
     let mut process = Running::start(&mut vivace(data.path())).await;
     compare_answers(archive, data.path(), &process, "/api/").await;
     process.stop().await;
 
     // A redaction merges the release's block into a new one. Only counts and lists of values have that trace.
     redact(archive, data.path());
-    assert_eq!(newest_version(data.path()), b'3');
+    assert_eq!(versions(data.path()), BTreeSet::from([b'3']));
     audit(archive, data.path());
     let process = Running::start(&mut vivace(data.path())).await;
     for route in ["/api/v2/traces/", "/api/search"] {
@@ -227,8 +226,8 @@ fn redact(archive: &Path, data: &Path) {
     assert!(output.status.success() || is_of_generator, "{}: {output:?}", archive.display());
 }
 
-/// The digit of the newest version of the format among the live blocks.
-fn newest_version(data: &Path) -> u8 {
+/// The digits of the format versions of the live blocks.
+fn versions(data: &Path) -> BTreeSet<u8> {
     // Parquet encodes the value as type, length and text.
     const KEY: &[u8] = b"vivace.version\x18\x01";
     let files = String::from_utf8(vivace(data).args(["blocks", "--files"]).output().unwrap().stdout).unwrap();
@@ -236,7 +235,7 @@ fn newest_version(data: &Path) -> u8 {
         let bytes = fs::read(file).unwrap();
         bytes[bytes.windows(KEY.len()).rposition(|found| found == KEY).unwrap() + KEY.len()]
     };
-    files.lines().map(version).max().unwrap()
+    files.lines().map(version).collect()
 }
 
 fn audit(archive: &Path, data: &Path) {

@@ -1,5 +1,5 @@
 //! The deep audit of a block: reads every row, and checks what readers and merges rely on.
-//! Owns: the rules for the order of rows and row groups in each layout, and for bounds and filters of row groups.
+//! Owns: the rules for the order of rows and row groups in each format version, and for bounds and filters of row groups.
 //! Memory: one row group, and 16 bytes for each trace of the block.
 
 use arrow::array::{AsArray, RecordBatch};
@@ -7,7 +7,6 @@ use arrow::datatypes::{Int64Type, TimestampNanosecondType};
 use vivace_block::{BlockError, BlockScan};
 use vivace_ledger::BlockMeta;
 use vivace_model::TraceId;
-use vivace_model::block::BlockLayout;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
 
@@ -78,7 +77,7 @@ fn rows(
         return vec![format!("row group {group} has no times")];
     };
     // Slices of time have no order of ids among them.
-    if scan.layout() == BlockLayout::ByTime {
+    if scan.has_time_slices() {
         seen.last = seen.last.filter(|(last, _)| Some(last) == runs.ids().first());
     }
     // A trace that was merged in parts is sorted part by part.

@@ -15,6 +15,7 @@ use super::files::{Copier, SourceFile, read, sizes};
 use super::manifest::{MANIFESTS, Manifest, RUNS, bucket_folders};
 use super::points::RestorePoint;
 use crate::admin_error::{AdminError, Result, failed};
+use crate::installation::InstallationId;
 use crate::redact::journal;
 
 /// A backup, at one of its restore points.
@@ -180,11 +181,11 @@ impl Backup {
         Ok(files)
     }
 
-    /// The paths in a bucket of the layout file, the identity, the overrides and the incidents.
+    /// The paths in a bucket of the identity, the overrides and the incidents.
     pub(super) fn settings_paths(&self) -> Vec<Path> {
-        let chains = ledger_folder().join(self.manifest.topic.as_str());
         let mut paths = self.bucket_paths(&Path::default());
-        paths.retain(|path| !path.prefix_matches(&chains));
+        // Besides the chains, this leaves out `ledger/layout.json`, which backups of 0.7 and earlier have.
+        paths.retain(|path| !path.prefix_matches(&ledger_folder()) || *path == InstallationId::path());
         paths
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
-use vivace_ledger::{LayoutFile, ledger_folder};
+use vivace_ledger::ledger_folder;
 use vivace_storage::watch;
 
 use super::destination::{delete, is_backup};
@@ -131,11 +131,10 @@ async fn has_folders(store: &dyn ObjectStore, folder: &Path) -> Result<bool> {
     Ok(!listed.common_prefixes.is_empty())
 }
 
-/// The identity of a bucket, the layout of blocks, overrides, and the documents about incidents.
+/// The identity of a bucket, overrides, and the documents about incidents.
 pub(super) async fn settings_files(store: &dyn ObjectStore) -> Result<Vec<(Path, Bytes)>> {
-    let layout = read_if_present(store, &LayoutFile::path()).await?;
-    let mut files = Vec::from_iter(layout.map(|content| (LayoutFile::path(), content)));
-    files.extend(InstallationId::read(store).await?.map(|id| (InstallationId::path(), id.encode())));
+    let id = InstallationId::read(store).await?;
+    let mut files = Vec::from_iter(id.map(|id| (InstallationId::path(), id.encode())));
     for folder in [OVERRIDES, watch::FOLDER] {
         for path in newest_versions(store, folder).await? {
             let content = read(store, &path).await?;
@@ -193,8 +192,8 @@ pub(super) fn check_setting(path: &Path, content: &[u8]) -> Result<()> {
 
 /// Writes a file of the ledger or of the settings.
 pub(super) async fn install(store: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<()> {
-    // A process that ran on the empty bucket has given it a layout and an identity.
-    if [LayoutFile::path(), InstallationId::path()].contains(path) {
+    // A process that ran on the empty bucket has given it an identity.
+    if *path == InstallationId::path() {
         store.put(path, content.into()).await.map_err(failed("write", path))?;
     } else if !create_once(store, path, content).await? {
         return Err(AdminError::Refused(format!(

@@ -107,7 +107,6 @@ impl Redactor {
         let description = block.description(created);
         let job = Compaction {
             elsewhere: Arc::default(),
-            layout: self.layout.current(&self.bucket.store).await,
             inputs: vec![CompactionInput { path: block.path(), file_bytes: block.bytes }],
             description: description.clone(),
             config: self.config.clone(),

@@ -85,13 +85,12 @@ impl Replayer {
         block: &BlockMeta,
         copies: StoredElsewhere,
     ) -> Result<Vec<BlockMeta>, BlockError> {
-        let Dependencies { store, layout, clock, random, .. } = &self.builder.dependencies;
+        let Dependencies { store, clock, random, .. } = &self.builder.dependencies;
         let description = block.description(clock.now());
         let job = Compaction {
             inputs: vec![input_of(block)],
             description: description.clone(),
             config: self.block.clone(),
-            layout: layout.current(store).await,
             limits: RedactLimits::default().merge,
             keep: None,
             elsewhere: Arc::new(copies),

@@ -86,7 +86,6 @@ impl Server {
         let dependencies = Dependencies {
             log: Arc::clone(&self.log),
             store,
-            layout: vivace_ledger::LayoutKeeper::default(),
             clock,
             random,
             memory: vivace_memory::Governor::unlimited(),
@@ -193,7 +192,6 @@ async fn a_restore_has_blocks_log_and_settings_and_goes_on() {
     new.has(&[1, 3]).await;
     assert!(new.rig.state().await.may_have_redacted(&TenantId::default()));
     assert_eq!(files(&new.rig.bucket.store, "overrides").await, [overrides]);
-    assert!(files(&new.rig.bucket.store, "ledger").await.contains(&vivace_ledger::LayoutFile::path()));
     fails(new.restore(&to).await, "nothing is overwritten");
     new.send(4).await;
     new.back_up(&to).await.unwrap();

@@ -4,7 +4,6 @@
 
 use std::ops::Range;
 
-use vivace_model::block::BlockLayout;
 use vivace_model::schema::AttributeScope;
 use vivace_otlp::value::AnyValue;
 
@@ -26,16 +25,10 @@ pub(super) fn row_groups(
     rows: &[u32],
     places: &[Place],
     columns: &BatchColumns<'_>,
-    layout: BlockLayout,
 ) -> Vec<Vec<usize>> {
     let (slicer, bytes) = (Slicer::new(&block.config), list_bytes(block, columns));
-    let all = 0..rows.len();
-    let slices = match layout {
-        BlockLayout::ById => vec![vec![all]],
-        BlockLayout::ByTime => slices(block, rows, places, &bytes, slicer),
-    };
     let mut groups = Vec::new();
-    for slice in slices {
+    for slice in slices(block, rows, places, &bytes, slicer) {
         let (mut group, mut size) = (Vec::new(), Size::default());
         for position in slice.into_iter().flatten() {
             let own = Size { rows: 1, bytes: bytes[rows[position] as usize] as usize };

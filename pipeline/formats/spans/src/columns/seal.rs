@@ -1,6 +1,6 @@
 //! Seals an open block: all rows with all columns, as one batch per row group. It is the last step before writing.
 
-use vivace_model::block::{BlockLayout, BlockStats};
+use vivace_model::block::BlockStats;
 
 use super::OpenBlock;
 use super::attributes::AttributeValues;
@@ -23,14 +23,14 @@ impl OpenBlock {
     /// # Panics
     /// If the block is empty.
     #[must_use]
-    pub fn seal(mut self, layout: BlockLayout) -> SealedBlock {
+    pub fn seal(mut self) -> SealedBlock {
         let (start_min, end_max) = self.time_bounds().expect("an empty block is never sealed");
         let rows = sorted(&self.spans, (0..self.rows() as u32).collect());
         let places = places(&self.spans, &rows);
         let columns =
             BatchColumns::choose(&Selection::new(&self, &rows, &places), None, self.promote_rows_min());
         let high_cardinality = self.high_cardinality(&columns);
-        let groups = row_groups(&self, &rows, &places, &columns, layout);
+        let groups = row_groups(&self, &rows, &places, &columns);
         self.share_strings(&columns);
         let (mut batches, mut footprint) = (Vec::with_capacity(groups.len()), Footprint::default());
         let mut arrivals = Vec::with_capacity(groups.len());
@@ -45,7 +45,7 @@ impl OpenBlock {
         let traces = places.iter().filter(|place| place.left == 1).count() as u64;
         let stats = BlockStats { rows: rows.len() as u64, traces, start_min, end_max };
         let memory_bytes = footprint.bytes() + size_of_val(rows.as_slice());
-        SealedBlock { groups: batches, layout, stats, high_cardinality, arrivals, memory_bytes }
+        SealedBlock { groups: batches, stats, high_cardinality, arrivals, memory_bytes }
     }
 
     fn high_cardinality(&self, columns: &BatchColumns<'_>) -> Vec<HighCardinalityColumn> {

@@ -4,7 +4,7 @@ use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{Field, TimestampNanosecondType};
 use vivace_model::TraceId;
-use vivace_model::block::{BlockLayout, BlockStats};
+use vivace_model::block::BlockStats;
 use vivace_model::scan::{Projection, TimeRange};
 use vivace_model::schema::{AttributeScope, FOLDED_KEY, START_TIME, TRACE_ID};
 use vivace_parquet::Column;
@@ -19,8 +19,6 @@ use super::promote::includes_any;
 pub struct SealedBlock {
     /// One batch per row group; all have one schema.
     pub groups: Vec<EncodedBatch>,
-    /// How the traces are divided into batches.
-    pub layout: BlockLayout,
     /// Statistics of the spans.
     pub stats: BlockStats,
     /// Columns that get a bloom filter.

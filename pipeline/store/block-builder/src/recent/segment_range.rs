@@ -174,7 +174,6 @@ mod tests {
     use prost::Message;
     use vivace_log::Record;
     use vivace_model::UnixNanos;
-    use vivace_model::block::BlockLayout;
     use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
     use vivace_spans::{BlockConfig, DuplicateFilter, to_traces_data};
 
@@ -276,7 +275,7 @@ mod tests {
         };
         assert_eq!(rows(), [5]);
         let open = segment.content.write().tenants.remove(&tenant).unwrap();
-        let (block, records) = open.seal(BlockLayout::ByTime);
+        let (block, records) = open.seal();
         segment.content.write().tenants.insert(tenant.clone(), Rows::Sealed(block, records));
         assert_eq!(rows(), [2, 1, 2]);
     }

@@ -33,7 +33,7 @@ use futures::future::BoxFuture;
 use object_store::path::Path;
 use parking_lot::Mutex;
 use vivace_compute::ANY_SIZE;
-use vivace_model::block::{BlockDescription, BlockLayout, BlockStats};
+use vivace_model::block::{BlockDescription, BlockStats};
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TraceRuns};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, ROOT_SPAN_NAME, START_TIME};
@@ -51,7 +51,6 @@ use super::BlockReader;
 use super::file_source::{Counters, FileSource, ReadStats, blocking, caught};
 use super::filter::BlockFilter;
 use super::index::OpenFile;
-use crate::write::version_of;
 use crate::{BlockError, file_metadata};
 
 /// If no span of a row group takes longer, extents assume the duration of its longest span, and durations are not read.
@@ -148,14 +147,10 @@ impl BlockScan {
             .map_err(|reason| BlockError::corrupt(&self.block.path, reason))
     }
 
-    /// How the traces are divided into row groups.
+    /// Whether the row groups are slices of time. In versions 1 and 2 of the format, they are ranges of trace ids.
     #[must_use]
-    pub fn layout(&self) -> BlockLayout {
-        if self.block.file.index.version < version_of(BlockLayout::ByTime) {
-            BlockLayout::ById
-        } else {
-            BlockLayout::ByTime
-        }
+    pub fn has_time_slices(&self) -> bool {
+        self.block.file.index.version >= 3
     }
 
     /// Whether all of the file has checksums. Metadata and page headers have none in files of 0.5 and earlier, and in

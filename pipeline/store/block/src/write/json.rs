@@ -89,7 +89,6 @@ mod tests {
     use arrow::datatypes::{DataType, Int32Type};
     use prost::Message;
     use vivace_model::TenantId;
-    use vivace_model::block::BlockLayout;
     use vivace_proto::otlp::common::any_value::Value;
     use vivace_proto::otlp::common::{AnyValue as Any, ArrayValue, KeyValue};
     use vivace_proto::otlp::trace::Span;
@@ -144,7 +143,7 @@ mod tests {
         let data = traces_data(spans);
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
         assert_eq!(block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1)).spans, 1);
-        let batches = block.seal(BlockLayout::ById).batches();
+        let batches = block.seal().batches();
         let lists = Arc::clone(&batches[0]["events"].as_list::<i32>().values().as_struct()["attributes"]);
         let with = with_json(&lists).unwrap().unwrap();
         let items = with.as_list::<i32>().values().as_struct();

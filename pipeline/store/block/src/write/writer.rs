@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use parking_lot::Mutex;
 use parquet::errors::ParquetError;
-use vivace_model::block::{BlockDescription, BlockLayout, BlockStats};
+use vivace_model::block::{BlockDescription, BlockStats};
 use vivace_parquet::{Decoded, FileWriter, StoredRowGroup};
 use vivace_spans::{BlockConfig, EncodedBatch};
 
@@ -21,7 +21,6 @@ use crate::file_schema::{file_order, of_file};
 #[derive(Debug)]
 pub struct BlockWriter {
     file: FileWriter<SharedBuffer>,
-    layout: BlockLayout,
     order: Arc<[usize]>,
     /// False once a row group without checksums was copied: new ones would vouch for bytes that nobody has checked.
     gets_checksums: bool,
@@ -36,16 +35,11 @@ impl BlockWriter {
         capacity: usize,
     ) -> Result<Self, ParquetError> {
         let buffer = SharedBuffer(Mutex::new(Vec::with_capacity(capacity)));
-        let order = file_order(schema, shape.layout);
+        let order = file_order(schema);
         let schema = Arc::new(of_file(&schema.project(&order)?));
         let properties = properties(&schema, shape, config)?;
-        let file = FileWriter::new(buffer, schema, properties)?;
-        let file = match shape.layout {
-            // Keep the encoding that earlier versions write, and read fastest.
-            BlockLayout::ById => file,
-            BlockLayout::ByTime => file.with_long_pages(config.page_rows_max),
-        };
-        Ok(Self { file, layout: shape.layout, order: order.into(), gets_checksums: true })
+        let file = FileWriter::new(buffer, schema, properties)?.with_long_pages(config.page_rows_max);
+        Ok(Self { file, order: order.into(), gets_checksums: true })
     }
 
     /// The numbers of the schema's columns, in the order in which [`Self::group`] takes them.
@@ -101,26 +95,21 @@ impl BlockWriter {
     pub fn finish(self, description: &BlockDescription, stats: &BlockStats) -> Result<Vec<u8>, ParquetError> {
         // This key comes first: damage that cuts the list short before it also takes the version, which is required.
         let mut metadata = Vec::from_iter(self.gets_checksums.then(checksums_key_value));
-        metadata.extend(key_values(self.layout, description, stats));
+        metadata.extend(key_values(description, stats));
 
         let mut tail = self.file.finish(metadata)?.0.into_inner();
-        complete_tail(&mut tail, self.layout, self.gets_checksums).map_err(ParquetError::External)?;
+        complete_tail(&mut tail, self.gets_checksums).map_err(ParquetError::External)?;
         Ok(tail)
     }
 }
 
 /// Adds to the end of a file what the Parquet library does not write.
-fn complete_tail(tail: &mut Vec<u8>, layout: BlockLayout, gets_checksums: bool) -> Decoded<()> {
-    if layout == BlockLayout::ByTime {
-        arrange_filters(tail)?;
-    }
+fn complete_tail(tail: &mut Vec<u8>, gets_checksums: bool) -> Decoded<()> {
+    arrange_filters(tail)?;
     if gets_checksums {
         add_checksums(tail)?;
     }
-    if layout == BlockLayout::ByTime {
-        add_directory(tail)?;
-    }
-    Ok(())
+    add_directory(tail)
 }
 
 /// A buffer whose bytes can be released while the Parquet library, which owns it, continues to write.

@@ -9,7 +9,6 @@ use object_store::path::Path;
 use proptest::prelude::*;
 use prost::Message;
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
-use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, SpanId, TraceId};
 use vivace_proto::internal::OutlineFragment;
 use vivace_proto::otlp::trace::span::Event;
@@ -101,7 +100,7 @@ proptest! {
         let mut one = trace.clone();
         let scopes = one.resource_spans.iter_mut().flat_map(|group| &mut group.scope_spans);
         scopes.for_each(|scope| scope.spans.retain(|span| span.span_id == first.span_id));
-        let (block, sealed) = (open(&data, &config), open(&data, &config).seal(BlockLayout::ByTime));
+        let (block, sealed) = (open(&data, &config), open(&data, &config).seal());
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (reader, path, length) = runtime.block_on(reader_of(&data, &config, at_once));
         for excerpt in [Excerpt::Outline, Excerpt::Span(span_id), Excerpt::Events { events_max: 2 }] {

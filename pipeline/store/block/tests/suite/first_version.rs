@@ -14,7 +14,7 @@ use parquet::file::properties::WriterProperties;
 use prost::Message;
 use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
 use vivace_compaction::{Compaction, CompactionInput, CompactionLimits, compact};
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, TraceId, UnixNanos};
 use vivace_parquet::FileWriter;
 use vivace_proto::otlp::common::KeyValue;
@@ -68,22 +68,17 @@ async fn they_are_read_and_become_new_ones() {
     let expected = &data.resource_spans[0].scope_spans[0].spans[0].attributes;
     let mut block = OpenBlock::new(TenantId::default(), &config);
     assert_eq!(block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1)).spans, 1);
-    let bytes = file(&block.seal(BlockLayout::ById), &config);
+    let bytes = file(&block.seal(), &config);
     let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let input = CompactionInput { path: Path::from("old"), file_bytes: bytes.len() as u64 };
     store.put(&input.path, bytes.into()).await.unwrap();
     let reader = BlockReader::new(Arc::clone(&store), ReaderConfig::default(), Metrics::default());
     let rows = reader.trace(&input.path, input.file_bytes, &id).await.unwrap();
     assert_eq!(&attributes(&rows.batches), expected);
-    let limits = CompactionLimits {
-        input_rows_max: 10,
-        trace_rows_max: 10,
-        group_bytes_max: usize::MAX,
-        file_bytes_max: 1 << 20,
-    };
+    let limits =
+        CompactionLimits { trace_rows_max: 10, group_bytes_max: usize::MAX, file_bytes_max: 1 << 20 };
     let job = Compaction {
         elsewhere: Arc::default(),
-        layout: BlockLayout::ById,
         inputs: vec![input],
         description: description(),
         config,

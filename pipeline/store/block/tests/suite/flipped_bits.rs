@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
-use vivace_block::{BlockError, BlockReader, BlockScan, Metrics, ReaderConfig, Region, regions, write_block};
+use vivace_block::{
+    BlockError, BlockReader, BlockScan, Metrics, ReaderConfig, Region, regions, with_version, write_block,
+};
 use vivace_compaction::{Compaction, CompactionInput, ExcludeTraces, KeepTraces, compact};
 use vivace_model::ByteSize;
-use vivace_model::block::BlockLayout::{self, ById, ByTime};
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
 use vivace_model::schema::AttributeScope;
 use vivace_proto::otlp::trace::TracesData;
@@ -32,13 +33,13 @@ fn config() -> BlockConfig {
 }
 
 /// A file with Bloom filters of `url`, a column that only one row group uses, and lists of several items.
-fn file(layout: BlockLayout, trace_count: u32) -> Vec<u8> {
+fn file(trace_count: u32) -> Vec<u8> {
     let mut data = traces(trace_count, SPANS);
     let spans = &mut data.resource_spans[0].scope_spans[0].spans;
     spans[0].attributes.push(attribute("rare", 0x1234_5678_i64));
     spans.iter_mut().for_each(|span| span.events.extend_from_within(..));
 
-    let mut sealed = open(&data, &config()).seal(layout);
+    let mut sealed = open(&data, &config()).seal();
     // The Parquet library encodes a column without a dictionary.
     sealed.high_cardinality.push(HighCardinalityColumn {
         name: "span.url".into(),
@@ -171,7 +172,6 @@ impl Stored {
             inputs: vec![CompactionInput { path: PATH.into(), file_bytes: self.bytes }],
             description: description(1),
             config: config(),
-            layout: ByTime,
             limits: LARGE,
             keep,
         };
@@ -230,7 +230,7 @@ async fn check_flips(file: Vec<u8>) {
 
 #[test]
 fn the_regions_cover_a_file() {
-    let file = file(ByTime, TRACES);
+    let file = file(TRACES);
     let kinds: BTreeMap<_, _> = regions(&file).into_iter().collect();
     assert_eq!(kinds.len(), 12, "all but fingerprints: {kinds:?}");
     assert!(regions(&file).into_iter().flat_map(|(_, range)| range).eq(0..file.len()));
@@ -238,29 +238,29 @@ fn the_regions_cover_a_file() {
 
 #[tokio::test]
 async fn in_a_file_with_a_directory() {
-    Box::pin(check_flips(file(ByTime, TRACES))).await;
+    Box::pin(check_flips(file(TRACES))).await;
 }
 
 #[tokio::test]
 async fn in_a_file_of_one_row_group() {
-    Box::pin(check_flips(file(ByTime, 1))).await;
+    Box::pin(check_flips(file(1))).await;
 }
 
 #[tokio::test]
-async fn in_a_file_by_id() {
-    Box::pin(check_flips(file(ById, TRACES))).await;
+async fn in_a_file_of_version_2() {
+    Box::pin(check_flips(with_version(&file(TRACES), 2))).await;
 }
 
 #[tokio::test]
 async fn in_a_file_of_copied_and_rewritten_row_groups() {
-    let (file, copies) = Stored::new(file(ByTime, TRACES)).await.merge(redaction()).await.unwrap();
+    let (file, copies) = Stored::new(file(TRACES)).await.merge(redaction()).await.unwrap();
     assert!(copies > 0);
     Box::pin(check_flips(file)).await;
 }
 
 #[tokio::test]
 async fn a_merge_fails_or_ends_the_damage() {
-    let file = file(ByTime, TRACES);
+    let file = file(TRACES);
     let traces = Stored::new(file.clone()).await.traces().await;
 
     for (region, flip, file) in flipped(&file) {
@@ -279,7 +279,7 @@ async fn a_merge_fails_or_ends_the_damage() {
 /// Most single bits of a filter decide nothing.
 #[tokio::test]
 async fn empty_filters_hide_nothing_before_or_after_a_merge() {
-    let sound = file(ByTime, TRACES);
+    let sound = file(TRACES);
     let traces = Stored::new(sound.clone()).await.traces().await;
 
     for kind in [Region::TraceFilter, Region::ValueFilter] {
@@ -299,7 +299,7 @@ async fn empty_filters_hide_nothing_before_or_after_a_merge() {
 
 #[tokio::test]
 async fn damaged_metadata_cost_only_their_row_group() {
-    let mut file = file(ByTime, TRACES);
+    let mut file = file(TRACES);
     let metadata = first(&file, Region::RowGroupMetadata);
     file[metadata.start + 20] ^= 1;
 
@@ -310,7 +310,7 @@ async fn damaged_metadata_cost_only_their_row_group() {
 
 #[tokio::test]
 async fn no_bit_makes_a_file_look_older_or_newer() {
-    let sound = file(ById, 1);
+    let sound = file(1);
     let stored = Stored::new(sound.clone()).await;
 
     // From the end of the previous pair on, which covers the version and the field with the checksums.
@@ -324,7 +324,7 @@ async fn no_bit_makes_a_file_look_older_or_newer() {
 
 #[test]
 fn every_bit_of_a_page_header_is_checked() {
-    let sound = file(ById, 1);
+    let sound = file(1);
     for (_, header) in regions(&sound).into_iter().filter(|(region, _)| *region == Region::PageHeader) {
         for bit in 0..header.len() * 8 {
             let mut page = sound[header.start..].to_vec();
@@ -336,7 +336,7 @@ fn every_bit_of_a_page_header_is_checked() {
 
 #[tokio::test]
 async fn row_groups_without_checksums_get_them_only_by_a_rewrite() {
-    let old = Stored::new(without_checksums(&file(ByTime, TRACES))).await;
+    let old = Stored::new(without_checksums(&file(TRACES))).await;
     for (keep, is_copied) in [(None, false), (redaction(), true)] {
         let (output, copies) = old.merge(keep).await.unwrap();
         let output = Stored::new(output).await;
@@ -349,7 +349,7 @@ async fn row_groups_without_checksums_get_them_only_by_a_rewrite() {
 
 #[tokio::test]
 async fn bounds_and_filters_without_checksums_are_compared_with_the_rows() {
-    let sound = file(ByTime, TRACES);
+    let sound = file(TRACES);
     let old = without_checksums(&sound);
     assert!(Stored::new(old.clone()).await.missed_columns().await.is_empty());
 

@@ -11,15 +11,14 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use proptest::prelude::*;
 use tokio::runtime::Builder;
 use vivace_compaction::{CompactionLimits, CompactionOutcome, KeepTraces};
-use vivace_model::block::BlockLayout;
-use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{self, AttributeScope, value_type};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{BlockConfig, to_traces_data};
 
-use crate::support::merges::{Blocks, LARGE, data, open, span};
+use crate::support::blocks::{file, file_by_id};
+use crate::support::merges::{Blocks, LARGE, WriteFile, data, open, span};
 use crate::support::otlp::{any_traces, normal};
 use crate::support::rows::{Row, everything, rows};
 
@@ -48,18 +47,17 @@ fn related(mut data: TracesData, parents: &[u8]) -> TracesData {
     data
 }
 
-/// The rows of row groups, as one block by id would have them.
-fn all_rows(batches: &[RecordBatch], layouts: &[BlockLayout]) -> Vec<Row> {
+/// The rows of row groups, in the order of their trace ids.
+fn all_rows(batches: &[RecordBatch]) -> Vec<Row> {
     let mut all: Vec<Row> = batches.iter().flat_map(|batch| rows(batch, &everything())).collect();
-    if layouts.contains(&ByTime) {
-        all.sort_by_key(|row| row.iter().find(|(name, _)| name == schema::TRACE_ID).cloned());
-    }
+    all.sort_by_key(|row| row.iter().find(|(name, _)| name == schema::TRACE_ID).cloned());
     all
 }
 
-/// Of the inputs, in turn; the last is asked of the outputs.
-fn layouts() -> impl Strategy<Value = Vec<BlockLayout>> {
-    prop::sample::select(vec![vec![ById], vec![ByTime], vec![ById, ByTime], vec![ByTime, ById]])
+/// The inputs have slices of time, ranges of trace ids, or both in turn.
+fn writers() -> impl Strategy<Value = Vec<WriteFile>> {
+    let writers: [WriteFile; 2] = [file, file_by_id];
+    prop::sample::subsequence(writers.to_vec(), 1..=2)
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
@@ -74,12 +72,11 @@ proptest! {
     #[test]
     fn merged_blocks_equal_a_single_block(
         data in any_traces(),
-        layouts in layouts(),
+        writers in writers(),
         parents in prop::collection::vec(any::<u8>(), 1..40),
         places in prop::collection::vec(1_u8..16, 1..40),
         promote_one_in in 1_usize..6,
         group_rows in 1_usize..9,
-        input_rows in 4_usize..40,
         file_bytes_max in prop_oneof![Just(1), Just(1 << 30)],
         columns_max in prop_oneof![Just(3_usize), Just(200)],
     ) {
@@ -92,12 +89,12 @@ proptest! {
             (0..4).map(|part| only(&data, |number| place(number) >> part & 1 == 1)).collect();
         let single_block = open(&data, &config).scan(&everything(), None).unwrap();
         block_on(async {
-            let blocks = Blocks::new(&parts, &config, &layouts).await;
-            let limits = CompactionLimits { input_rows_max: input_rows, file_bytes_max, ..LARGE };
+            let blocks = Blocks::written_by(&parts, &config, &writers).await;
+            let limits = CompactionLimits { file_bytes_max, ..LARGE };
             let outcome = blocks.merge(&config, limits, None).await;
             let batches = blocks.read(&outcome).await;
             assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&data));
-            assert_eq!(all_rows(&batches, &layouts), rows(&single_block, &everything()));
+            assert_eq!(all_rows(&batches), rows(&single_block, &everything()));
             assert_eq!(outcome.rows_in - outcome.duplicates, single_block.num_rows() as u64);
             let unconverted = batches.iter().filter(|batch| !uses_its_columns(batch));
             assert!(unconverted.map(RecordBatch::num_rows).sum::<usize>() as u64 <= outcome.copied);
@@ -110,7 +107,7 @@ proptest! {
     #[test]
     fn large_traces_are_not_lost(
         data in any_traces(),
-        layouts in layouts(),
+        writers in writers(),
         places in prop::collection::vec(1_u8..4, 1..40),
     ) {
         let place = |number: usize| places[number % places.len()];
@@ -118,8 +115,8 @@ proptest! {
             (0..2).map(|part| only(&data, |number| place(number) == part + 1)).collect();
         let config = BlockConfig { row_group_rows_max: 2, page_rows_max: 2, ..BlockConfig::default() };
         block_on(async {
-            let blocks = Blocks::new(&parts, &config, &layouts).await;
-            let limits = CompactionLimits { input_rows_max: 2, trace_rows_max: 2, ..LARGE };
+            let blocks = Blocks::written_by(&parts, &config, &writers).await;
+            let limits = CompactionLimits { trace_rows_max: 2, ..LARGE };
             let outcome = blocks.merge(&config, limits, None).await;
             let batches = blocks.read(&outcome).await;
             assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&only(&data, |n| place(n) != 3)));
@@ -130,7 +127,7 @@ proptest! {
     #[test]
     fn only_kept_traces_remain(
         data in any_traces(),
-        layouts in layouts(),
+        writers in writers(),
         kept in 0_u8..16,
         group_rows in 1_usize..9,
     ) {
@@ -141,14 +138,13 @@ proptest! {
             spans.spans.retain(|span| kept >> (span.trace_id[0] - 1) & 1 == 1);
         }
         block_on(async {
-            let blocks = Blocks::new(&parts, &config, &layouts).await;
-            let limits = CompactionLimits { input_rows_max: 7, ..LARGE };
-            let outcome = blocks.merge(&config, limits, Some(Arc::new(Kept(kept)))).await;
+            let blocks = Blocks::written_by(&parts, &config, &writers).await;
+            let outcome = blocks.merge(&config, LARGE, Some(Arc::new(Kept(kept)))).await;
             let batches = blocks.read(&outcome).await;
             assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&expected));
             if !batches.is_empty() {
                 let single_block = open(&expected, &config).scan(&everything(), None).unwrap();
-                assert_eq!(all_rows(&batches, &layouts), rows(&single_block, &everything()));
+                assert_eq!(all_rows(&batches), rows(&single_block, &everything()));
             }
         });
     }
@@ -235,7 +231,7 @@ async fn columns_are_chosen_again() {
     let text = |text: &str| Value::StringValue(text.into());
     let rare = data(vec![span(1, 0, vec![("rare", text("once")), ("mixed", text("text"))])]);
     let many = (0..99).map(|number| span(2 + number % 7, number, vec![("mixed", Value::IntValue(1))]));
-    let blocks = Blocks::new(&[rare, data(many.collect())], &config, &[ByTime]).await;
+    let blocks = Blocks::new(&[rare, data(many.collect())], &config).await;
     let outcome = blocks.merge(&config, LARGE, None).await;
     let batches = blocks.read(&outcome).await;
     let [batch] = &batches[..] else { panic!("{} row groups", batches.len()) };
@@ -252,7 +248,7 @@ async fn only_equal_spans_are_dropped() {
     let config = BlockConfig::default();
     let own = |value: &str| span(1, 1, vec![("key", Value::StringValue(value.into()))]);
     let parts = [data(vec![own("a")]), data(vec![own("a"), own("b")]), data(vec![own("b"), own("a")])];
-    let blocks = Blocks::new(&parts, &config, &[ByTime]).await;
+    let blocks = Blocks::new(&parts, &config).await;
     let outcome = blocks.merge(&config, LARGE, None).await;
     assert_eq!((outcome.rows_in, outcome.duplicates), (5, 3));
     let batches = blocks.read(&outcome).await;
@@ -262,7 +258,7 @@ async fn only_equal_spans_are_dropped() {
     assert_eq!(values, BTreeSet::from(["a", "b"]));
 }
 
-/// Files end between traces, at the configured size, and are ordered.
+/// Files end between traces, at the configured size.
 #[tokio::test]
 async fn files_are_cut_between_traces() {
     let config = BlockConfig { row_group_rows_max: 10, ..BlockConfig::default() };
@@ -271,11 +267,9 @@ async fn files_are_cut_between_traces() {
             (0..40).flat_map(|trace| (0..4).map(move |number| span(trace, part * 4 + number, vec![])));
         data(spans.collect())
     };
-    let blocks = Blocks::new(&[spans(0), spans(1)], &config, &[ById]).await;
+    let blocks = Blocks::new(&[spans(0), spans(1)], &config).await;
     let outcome = blocks.merge(&config, CompactionLimits { file_bytes_max: 1, ..LARGE }, None).await;
     assert_eq!(outcome.outputs.len(), 40);
     let batches = blocks.read(&outcome).await;
     assert!(batches.iter().all(|batch| batch.num_rows() == 8));
-    let ids = |batch: &RecordBatch| batch["trace_id"].as_fixed_size_binary().value(0).to_vec();
-    assert!(batches.is_sorted_by_key(ids));
 }

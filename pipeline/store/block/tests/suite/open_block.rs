@@ -3,7 +3,6 @@
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
 use prost::Message;
-use vivace_model::block::BlockLayout;
 use vivace_model::{TenantId, TraceId, schema};
 use vivace_otlp::wire::put_bytes_header;
 use vivace_proto::otlp::common::{InstrumentationScope, KeyValue};
@@ -70,7 +69,7 @@ fn rows_are_sorted_and_numbered_and_know_their_root() {
     let (mut block, mut seen) = block(&BlockConfig::default());
     block.append(&record("b", vec![span(2, 3, 2, vec![]), span(1, 9, 0, vec![])]), &mut seen);
     block.append(&record("a", vec![span(2, 2, 0, vec![])]), &mut seen);
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     assert_eq!((sealed.stats.rows, sealed.stats.traces), (3, 2));
     assert_eq!((sealed.stats.start_min.0, sealed.stats.end_max.0), (1002, 2000));
     let batch = &sealed.batches()[0];
@@ -91,7 +90,7 @@ fn a_span_that_ends_before_it_starts_takes_no_time_and_keeps_the_end_that_was_se
         ends.iter().zip(1..).map(|(end, id)| Span { end_time_unix_nano: *end, ..span(1, id, 0, vec![]) });
     block.append(&record("a", spans.collect()), &mut seen);
     let trace = block.trace(&TraceId::new(&[1; 16]).unwrap()).unwrap();
-    for batch in [trace, block.seal(BlockLayout::ByTime).batches().remove(0)] {
+    for batch in [trace, block.seal().batches().remove(0)] {
         let durations = batch.column_by_name(schema::DURATION_NANOS).unwrap().as_primitive::<Int64Type>();
         assert_eq!(durations.values(), &[999, 0, 0, i64::MAX]);
         let reported = batch.column_by_name(schema::REPORTED_END_TIME).unwrap();
@@ -115,7 +114,7 @@ fn ends_after_2262_are_returned_as_they_were_sent() {
         ..span(1, id, 0, vec![])
     });
     block.append(&record("a", spans.collect()), &mut seen);
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     let batch = &sealed.batches()[0];
     let reported = batch.column_by_name(schema::REPORTED_END_TIME).unwrap();
     assert_eq!([reported.is_null(0), reported.is_null(1)], [true, false]);
@@ -168,7 +167,7 @@ fn messages_in_parts_are_joined() {
         let appended = block.append(&record, &mut seen);
         assert_eq!((appended.spans, appended.rejected.len()), (1, 0), "{name}");
         assert_eq!(block.append(&record, &mut seen).duplicates, 1, "{name}");
-        let back = to_traces_data(&block.seal(BlockLayout::ByTime).batches()).unwrap();
+        let back = to_traces_data(&block.seal().batches()).unwrap();
         let status = back.resource_spans[0].scope_spans[0].spans[0].status.clone();
         assert_eq!(status, Some(Status { code: 2, message: "broken".into() }), "{name}");
         assert_eq!(normal(&back), normal(&TracesData::decode(&*record).unwrap()), "{name}");
@@ -184,7 +183,7 @@ fn a_key_gets_one_column_of_its_commonest_type() {
         span(1, 3, 1, vec![attribute("code", "teapot"), attribute("ok", true)]),
     ];
     block.append(&record("a", spans), &mut seen);
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     let batch = &sealed.batches()[0];
     let codes = batch.column_by_name("span.code").unwrap().as_primitive::<Int64Type>();
     assert_eq!(codes.iter().collect::<Vec<_>>(), [Some(200), Some(404), None]);
@@ -206,7 +205,7 @@ fn rare_keys_overflow_and_columns_are_bounded() {
             vec![attribute("common", "x"), attribute(&format!("rare.{id}"), "y"), attribute("also", "z")];
         block.append(&record("a", vec![span(1, id, 0, attributes)]), &mut seen);
     }
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     let batch = &sealed.batches()[0];
     let schema = batch.schema();
     let promoted: Vec<_> =
@@ -227,7 +226,7 @@ fn large_values_stand_apart() {
         ),
         &mut seen,
     );
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     let batch = &sealed.batches()[0];
     assert_eq!(strings(batch, "span.p"), [None, Some("small".into())]);
     let items = batch.column_by_name(schema::SPAN_ATTRIBUTES).unwrap().as_list::<i32>().value(0);
@@ -268,7 +267,7 @@ fn bad_spans_are_taken_out_and_the_others_stay() {
         zero.resource_spans[0].resource.as_ref().unwrap().attributes,
         [attribute("service.name", "a")]
     );
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     let batch = &sealed.batches()[0];
     let names = ["span 1", "span 2", "span 3", "span 5"];
     assert_eq!(strings(batch, schema::NAME), names.map(|s| Some(s.into())));
@@ -314,7 +313,7 @@ fn an_open_block_can_be_looked_into() {
     assert_eq!(strings(&batch, schema::NAME), ["span 1", "span 2"].map(|s| Some(s.into())));
     assert_eq!(strings(&batch, "span.k"), [None, Some("b".into())]);
     assert!(block.trace(&TraceId::from_bytes([200; 16])).is_none());
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     let found = sealed.trace(&id);
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].num_rows(), 2);
@@ -330,7 +329,7 @@ fn a_sealed_block_takes_memory_for_the_attributes_that_spans_have() {
     block.append(&record("shop", spans.collect()), &mut seen);
     let (id, mut arrays) = (TraceId::from_bytes([77; 16]), Footprint::default());
     let open = to_traces_data(&[block.trace(&id).unwrap()]).unwrap();
-    let sealed = block.seal(BlockLayout::ByTime);
+    let sealed = block.seal();
     assert_eq!(normal(&to_traces_data(&sealed.trace(&id)).unwrap()), normal(&open));
     let batches = sealed.batches();
     let bytes: usize = batches.iter().map(|batch| arrays.add(batch)).sum();
@@ -338,7 +337,7 @@ fn a_sealed_block_takes_memory_for_the_attributes_that_spans_have() {
 }
 
 #[test]
-fn row_groups_are_bounded_and_ordered() {
+fn row_groups_are_bounded_and_sorted() {
     let config = BlockConfig { row_group_rows_max: 64, ..BlockConfig::default() };
     let (mut block, mut seen) = block(&config);
     for trace in (1..=100).rev() {
@@ -347,17 +346,12 @@ fn row_groups_are_bounded_and_ordered() {
             &mut seen,
         );
     }
-    let sealed = block.seal(BlockLayout::ById);
-    assert_eq!(sealed.batches().iter().map(RecordBatch::num_rows).collect::<Vec<_>>(), [64, 64, 64, 8]);
-    let ids: Vec<Vec<u8>> = sealed
-        .batches()
-        .iter()
-        .flat_map(|batch| {
-            let ids = batch.column_by_name(schema::TRACE_ID).unwrap().as_fixed_size_binary();
-            ids.iter().map(|id| id.unwrap().to_vec()).collect::<Vec<_>>()
-        })
-        .collect();
-    assert!(ids.is_sorted());
+    let sealed = block.seal();
+    assert_eq!(sealed.batches().iter().map(RecordBatch::num_rows).sum::<usize>(), 200);
+    for batch in sealed.batches() {
+        assert!(batch.num_rows() <= 64, "{}", batch.num_rows());
+        assert!(batch[schema::TRACE_ID].as_fixed_size_binary().iter().is_sorted());
+    }
     let found = sealed.trace(&TraceId::from_bytes([33; 16]));
     assert_eq!(found.iter().map(RecordBatch::num_rows).sum::<usize>(), 2);
 }

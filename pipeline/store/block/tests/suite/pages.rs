@@ -1,4 +1,4 @@
-//! Pages of blocks by time: how ids are stored, and which pages a condition rules out.
+//! Pages of blocks: how ids are stored, and which pages a condition rules out.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,7 +8,6 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
-use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS};
 use vivace_proto::otlp::common::any_value::Value;
@@ -16,14 +15,14 @@ use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::BlockConfig;
 use vivace_testkit::attribute;
 
-use crate::support::blocks::{file, file_laid_out, stored, traces};
+use crate::support::blocks::{file, stored, traces};
 
 fn config() -> BlockConfig {
     BlockConfig { page_rows_max: 100, ..BlockConfig::default() }
 }
 
-fn metadata(data: &TracesData, layout: BlockLayout) -> ParquetMetaData {
-    parsed(file_laid_out(data, &config(), layout))
+fn metadata(data: &TracesData) -> ParquetMetaData {
+    parsed(file(data, &config()))
 }
 
 fn parsed(file: Vec<u8>) -> ParquetMetaData {
@@ -32,15 +31,14 @@ fn parsed(file: Vec<u8>) -> ParquetMetaData {
 }
 
 #[test]
-fn trace_ids_have_a_dictionary_where_it_pays_and_earlier_versions_do_not_read_the_file() {
-    let has_dictionary = |spans, layout| {
-        let file = metadata(&traces(50, spans), layout);
+fn trace_ids_have_a_dictionary_where_it_pays() {
+    let has_dictionary = |spans| {
+        let file = metadata(&traces(50, spans));
         let ids = file.row_group(0).columns().iter().find(|chunk| chunk.column_descr().name() == "trace_id");
         ids.unwrap().dictionary_page_offset().is_some()
     };
-    assert!(has_dictionary(8, BlockLayout::ByTime));
-    assert!(!has_dictionary(2, BlockLayout::ByTime));
-    assert!(!has_dictionary(8, BlockLayout::ById));
+    assert!(has_dictionary(8));
+    assert!(!has_dictionary(2));
 }
 
 /// The number of pages of a column's first leaf.
@@ -56,24 +54,22 @@ fn pages_of_few_bytes_have_more_rows_unless_searches_may_skip_them() {
     for span in data.resource_spans[0].scope_spans[0].spans.iter_mut().step_by(800) {
         span.attributes.push(attribute("rare", true));
     }
-    let pages_of = |layout, page_rows_max| {
+    let pages_of = |page_rows_max| {
         let config = BlockConfig { page_rows_max, ..BlockConfig::default() };
-        let metadata = parsed(file_laid_out(&data, &config, layout));
+        let metadata = parsed(file(&data, &config));
         ["span_id", "events", "span.number:int", "span.rare:bool", "name", "kind", "links"]
             .map(|name| pages(&metadata, name))
     };
     let usual = BlockConfig::default().page_rows_max;
-    assert_eq!(pages_of(BlockLayout::ByTime, usual), [16, 4, 4, 4, 2, 1, 1]);
-    assert_eq!(pages_of(BlockLayout::ByTime, 20_000), [16, 4, 4, 4, 2, 2, 2]);
-    assert_eq!(pages_of(BlockLayout::ByTime, 8192), [16, 4, 4, 4, 4, 4, 4]);
-    assert_eq!(pages_of(BlockLayout::ById, usual), [4; 7]);
+    assert_eq!(pages_of(usual), [16, 4, 4, 4, 2, 1, 1]);
+    assert_eq!(pages_of(20_000), [16, 4, 4, 4, 2, 2, 2]);
+    assert_eq!(pages_of(8192), [16, 4, 4, 4, 4, 4, 4]);
 }
 
 #[test]
 fn ids_have_shorter_pages_than_other_columns() {
-    let pages = |layout, name| pages(&metadata(&traces(50, 8), layout), name);
-    assert_eq!(["trace_id", "span_id", "name"].map(|name| pages(BlockLayout::ByTime, name)), [16, 16, 4]);
-    assert_eq!(["trace_id", "span_id", "name"].map(|name| pages(BlockLayout::ById, name)), [4, 4, 4]);
+    let metadata = metadata(&traces(50, 8));
+    assert_eq!(["trace_id", "span_id", "name"].map(|name| pages(&metadata, name)), [16, 16, 4]);
 }
 
 /// Of 400 rows, row 130 is slow. Rows 130 and 330 have `rare`, as a number; row 230 has it as `other`.

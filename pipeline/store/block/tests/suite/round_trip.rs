@@ -9,7 +9,6 @@ use object_store::path::Path;
 use proptest::prelude::*;
 use prost::Message;
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
-use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, TenantId, TraceId};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::span::Event;
@@ -64,7 +63,7 @@ proptest! {
 
     #[test]
     fn sealed_batches_round_trip(data in any_traces(), config in config()) {
-        let sealed = open(&data, &config).seal(BlockLayout::ByTime);
+        let sealed = open(&data, &config).seal();
         let back = to_traces_data(&sealed.batches()).unwrap();
         prop_assert_eq!(normal(&back), normal(&data));
         for id in trace_ids(&data) {
@@ -132,7 +131,7 @@ fn deeply_nested_values_round_trip() {
             refused += 1;
             continue;
         }
-        let back = to_traces_data(&block.seal(BlockLayout::ByTime).batches())
+        let back = to_traces_data(&block.seal().batches())
             .unwrap_or_else(|error| panic!("depth {depth}, kvlist {kvlist}: {error}"));
         assert_eq!(normal(&back), normal(&data));
         let decoded = TracesData::decode(back.encode_to_vec().as_slice());

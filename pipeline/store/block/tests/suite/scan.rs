@@ -12,14 +12,13 @@ use proptest::prelude::*;
 use prost::Message;
 use vivace_block::{BlockReader, BlockScan, Metrics, ReaderConfig};
 use vivace_compute::TenantContext;
-use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test, TimeRange, TraceRuns};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_model::{ByteSize, TenantId, UnixNanos};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{BlockConfig, DuplicateFilter, Footprint, OpenBlock, to_traces_data};
 
-use crate::support::blocks::{file, file_laid_out, stored, trace_id, traces};
+use crate::support::blocks::{file, file_by_id, stored, trace_id, traces};
 use crate::support::otlp::{any_traces, normal};
 use crate::support::rows::{Row, Value, everything, fixed_columns, rows, starts_in, values};
 
@@ -38,7 +37,7 @@ async fn scan(data: &TracesData, config: &BlockConfig) -> BlockScan {
 
 /// 4000 rows in the order of their ids, in full row groups.
 async fn scan_by_id(config: &BlockConfig) -> BlockScan {
-    scan_of(file_laid_out(&traces(200, 20), config, BlockLayout::ById)).await
+    scan_of(file_by_id(&traces(200, 20), config)).await
 }
 
 async fn scan_of(file: Vec<u8>) -> BlockScan {
@@ -169,24 +168,21 @@ proptest! {
         config in config(),
         projection in projection(),
         range in time_range(),
-        layout in prop::sample::select(vec![BlockLayout::ById, BlockLayout::ByTime]),
     ) {
         // Between slices of time there is no order of ids.
         let ordered = |mut rows: Vec<Row>| {
-            if layout == BlockLayout::ByTime {
-                rows.sort();
-            }
+            rows.sort();
             rows
         };
         let mut projection = projection;
         projection.fixed.insert(schema::START_TIME);
         let open = open(&data, &config);
         let from_open = open.scan(&projection, range.as_ref()).map(|batch| rows(&batch, &projection)).unwrap_or_default();
-        let (from_open, sealed) = (ordered(from_open), open.seal(layout));
+        let (from_open, sealed) = (ordered(from_open), open.seal());
         prop_assert_eq!(&from_open, &ordered(all_rows(&sealed.scan(&projection, range.as_ref()), &projection)));
         let unfiltered = sealed.scan(&projection, None);
         block_on(async {
-            let scan = scan_of(file_laid_out(&data, &config, layout)).await;
+            let scan = scan_of(file(&data, &config)).await;
             prop_assert_eq!(scan.row_groups(), sealed.batches().len());
             let mut from_file = Vec::new();
             for (group, expected) in unfiltered.iter().enumerate() {
@@ -197,6 +193,14 @@ proptest! {
                 from_file.extend(found.into_iter().filter(|row| starts_in(row, range.as_ref())));
             }
             prop_assert_eq!(&from_open, &ordered(from_file));
+
+            let scan = scan_of(file_by_id(&data, &config)).await;
+            let mut by_id = Vec::new();
+            for group in 0..scan.row_groups() {
+                by_id.extend(rows(&scan.columns(group, &projection, None).await.unwrap(), &projection));
+            }
+            by_id.retain(|row| starts_in(row, range.as_ref()));
+            prop_assert_eq!(&from_open, &ordered(by_id));
             Ok(())
         })?;
     }
@@ -244,7 +248,7 @@ proptest! {
         condition in condition(),
         range in time_range(),
     ) {
-        let sealed = open(&data, &config).seal(BlockLayout::ByTime);
+        let sealed = open(&data, &config).seal();
         block_on(async {
             let scan = scan(&data, &config).await;
             for (group, batch) in sealed.batches().iter().enumerate() {
@@ -385,9 +389,9 @@ async fn texts_are_matched_off_the_async_threads() {
 
 #[tokio::test]
 async fn only_projected_columns_are_read() {
-    let config = BlockConfig { page_rows_max: 256, ..BlockConfig::default() };
+    let config = BlockConfig { page_rows_max: 256, slice_rows: 1 << 17, ..BlockConfig::default() };
     let path = Path::from(PATH);
-    let (store, length) = stored(&path, file_laid_out(&traces(2000, 20), &config, BlockLayout::ById)).await;
+    let (store, length) = stored(&path, file(&traces(2000, 20), &config)).await;
     let config = ReaderConfig { small_file_cache_bytes: ByteSize(0), ..ReaderConfig::default() };
     let reader = BlockReader::new(Arc::clone(&store) as Arc<dyn ObjectStore>, config, Metrics::default());
     let scan = reader.open(&path, length).await.unwrap();
@@ -426,8 +430,8 @@ async fn only_projected_columns_are_read() {
 #[tokio::test]
 async fn strings_of_large_row_groups_are_dictionaries() {
     let path = Path::from(PATH);
-    let (store, length) =
-        stored(&path, file_laid_out(&traces(5000, 20), &BlockConfig::default(), BlockLayout::ById)).await;
+    let one_slice = BlockConfig { slice_rows: 1 << 17, ..BlockConfig::default() };
+    let (store, length) = stored(&path, file(&traces(5000, 20), &one_slice)).await;
     let config = ReaderConfig {
         facts_cache_bytes: ByteSize(0),
         runs_cache_bytes: ByteSize(0),

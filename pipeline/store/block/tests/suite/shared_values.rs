@@ -11,7 +11,6 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use prost::Message;
 use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
 use vivace_compaction::{Compaction, CompactionInput, CompactionLimits, compact};
-use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope, value_type};
 use vivace_model::{TenantId, TraceId};
@@ -101,8 +100,7 @@ impl Stored {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let mut inputs = Vec::new();
         for (number, data) in messages.iter().enumerate() {
-            let file =
-                write_block(&open(data, config).seal(BlockLayout::ByTime), &description(0), config).unwrap();
+            let file = write_block(&open(data, config).seal(), &description(0), config).unwrap();
             let path = Path::from(format!("in/{number}"));
             inputs.push(CompactionInput { path: path.clone(), file_bytes: file.len() as u64 });
             store.put(&path, file.into()).await.unwrap();
@@ -116,7 +114,6 @@ impl Stored {
 
     async fn merge(&self, config: &BlockConfig) -> CompactionInput {
         let limits = CompactionLimits {
-            input_rows_max: 1 << 20,
             trace_rows_max: 1 << 20,
             group_bytes_max: usize::MAX,
             file_bytes_max: 1 << 30,
@@ -124,7 +121,6 @@ impl Stored {
         let (inputs, description) = (self.inputs.clone(), description(1));
         let job = Compaction {
             elsewhere: Arc::default(),
-            layout: BlockLayout::ByTime,
             inputs,
             description,
             config: config.clone(),
@@ -159,7 +155,7 @@ async fn costs_its_size_once(attributes: Vec<KeyValue>, config: BlockConfig, key
     let named = resource_attribute(key);
     let recent = block.scan(&named, None).unwrap();
     assert_eq!(texts(&recent, key), vec![value; SPANS as usize]);
-    let sealed = open(&messages[0], &config).seal(BlockLayout::ByTime);
+    let sealed = open(&messages[0], &config).seal();
     assert_eq!(sealed.batches().len(), 1);
     assert_eq!(texts(&sealed.scan(&named, None)[0], key), vec![value; SPANS as usize]);
     assert_eq!(normal(&to_traces_data(&sealed.batches()).unwrap()), normal(&messages[0]));
@@ -238,11 +234,7 @@ async fn filters_find_folded_attributes_everywhere() {
     for (key, value) in [("key.000", "value 0"), ("key.699", "value 699")] {
         let (named, expected) = (resource_attribute(key), vec![value; SPANS as usize]);
         assert_eq!(texts(&open(&data, &config).scan(&named, None).unwrap(), key), expected, "open");
-        assert_eq!(
-            texts(&open(&data, &config).seal(BlockLayout::ByTime).scan(&named, None)[0], key),
-            expected,
-            "sealed"
-        );
+        assert_eq!(texts(&open(&data, &config).seal().scan(&named, None)[0], key), expected, "sealed");
         assert_eq!(texts(&scan.columns(0, &named, None).await.unwrap(), key), expected, "stored");
         let matches = Test::TextMatches(Arc::new(move |text: &str| text == value));
         for test in [Test::Exists, Test::Text(value.into()), matches] {
@@ -258,8 +250,7 @@ async fn filters_find_folded_attributes_everywhere() {
 fn a_file_has_large_values_as_bytes() {
     let config = BlockConfig::default();
     let data = message(0, one_large_value());
-    let file =
-        write_block(&open(&data, &config).seal(BlockLayout::ByTime), &description(0), &config).unwrap();
+    let file = write_block(&open(&data, &config).seal(), &description(0), &config).unwrap();
     let reader = ParquetRecordBatchReaderBuilder::try_new(file).unwrap();
     let field = reader.schema().field_with_name(schema::RESOURCE_ATTRIBUTES).unwrap().clone();
     assert!(format!("{field:?}").contains("\"large\", data_type: Binary,"), "{field:?}");
@@ -276,7 +267,7 @@ async fn large_values_that_differ() {
         span.attributes.push(attribute("prompt", prompt));
     }
     let config = BlockConfig::default();
-    let sealed = open(&data, &config).seal(BlockLayout::ByTime);
+    let sealed = open(&data, &config).seal();
     assert!(sealed.batches().len() > 1, "one row group of {} MB", data.encoded_len() / 1_000_000);
     assert_eq!(normal(&to_traces_data(&sealed.batches()).unwrap()), normal(&data));
     let stored = Stored::new(std::slice::from_ref(&data), &config).await;

@@ -14,13 +14,13 @@ use vivace_block::BlockError;
 use vivace_compaction::{
     Compaction, CompactionInput, CompactionLimits, CompactionOutcome, ExcludeTraces, KeepTraces, compact,
 };
-use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_model::scan::TraceRuns;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, to_traces_data, trace_extents};
 
+use crate::support::blocks::file_by_id;
 use crate::support::merges::{Blocks, LARGE, data, description, span};
 use crate::support::otlp::normal;
 
@@ -87,7 +87,7 @@ async fn a_new_block_has_slices_and_a_row_group_each_for_its_ends_and_for_long_t
     let mut spans = stream();
     let long = spans.iter_mut().find(|span| **span == span_at(150, 0)).unwrap();
     long.end_time_unix_nano += 3600 * SECOND;
-    let blocks = Blocks::new(&parts(&spans), &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&parts(&spans), &config()).await;
     let CompactionInput { path, file_bytes } = &blocks.inputs[1];
     let groups = row_groups(&blocks, path, *file_bytes).await;
     let [slices @ .., ends, long] = &groups[..] else { panic!("{groups:?}") };
@@ -98,7 +98,7 @@ async fn a_new_block_has_slices_and_a_row_group_each_for_its_ends_and_for_long_t
 
 #[tokio::test]
 async fn a_merge_copies_all_but_the_ends_and_its_output_is_a_block_like_any_other() {
-    let blocks = Blocks::new(&parts(&stream()), &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&parts(&stream()), &config()).await;
     let outcome = merged(&blocks, LARGE, stream()).await;
     assert!(outcome.copied > outcome.rows_in * 4 / 5 && outcome.copied < outcome.rows_in, "{outcome:?}");
     let [output] = &outcome.outputs[..] else { panic!("{outcome:?}") };
@@ -123,11 +123,10 @@ async fn a_merge_copies_all_but_the_ends_and_its_output_is_a_block_like_any_othe
 
 #[tokio::test]
 async fn a_late_span_and_a_resent_one_are_found_in_any_slice() {
-    let undisturbed =
-        merged(&Blocks::new(&parts(&stream()), &config(), &[ByTime]).await, LARGE, stream()).await;
+    let undisturbed = merged(&Blocks::new(&parts(&stream()), &config()).await, LARGE, stream()).await;
     let (late, resent) = (span_at(50, 2), span_at(150, 1));
     let sent = [stream(), vec![late.clone(), resent]].concat();
-    let blocks = Blocks::new(&parts(&sent), &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&parts(&sent), &config()).await;
     let outcome = merged(&blocks, LARGE, [stream(), vec![late]].concat()).await;
     assert_eq!(outcome.duplicates, 1);
     assert!((undisturbed.copied - 100..undisturbed.copied).contains(&outcome.copied), "{outcome:?}");
@@ -141,7 +140,7 @@ async fn a_duplicate_within_a_slice_is_not_copied() {
     let (stored, mut again) = (sent.clone(), sent[100].clone());
     again.attributes.reverse();
     sent.insert(101, again);
-    let outcome = merged(&Blocks::new(&parts(&sent), &config(), &[ByTime]).await, LARGE, stored).await;
+    let outcome = merged(&Blocks::new(&parts(&sent), &config()).await, LARGE, stored).await;
     assert_eq!(outcome.duplicates, 1);
 }
 
@@ -151,26 +150,25 @@ async fn row_groups_are_copied_from_blocks_with_different_columns() {
     let with = |key, value| span(0, 0, vec![(key, value)]).attributes;
     spans[100].attributes.extend(with("rare", Value::BoolValue(true)));
     spans[300].attributes.extend(with("other", Value::StringValue("text".into())));
-    let all = merged(&Blocks::new(&parts(&spans), &config(), &[ByTime]).await, LARGE, spans.clone()).await;
+    let all = merged(&Blocks::new(&parts(&spans), &config()).await, LARGE, spans.clone()).await;
     assert!(all.copied > all.rows_in * 4 / 5, "{all:?}");
     // A name has one type in a file, so the block with the other is rewritten.
     spans[500].attributes.extend(with("other", Value::IntValue(1)));
-    let most = merged(&Blocks::new(&parts(&spans), &config(), &[ByTime]).await, LARGE, spans).await;
+    let most = merged(&Blocks::new(&parts(&spans), &config()).await, LARGE, spans).await;
     assert!((all.copied / 2..all.copied).contains(&most.copied), "{most:?}");
 }
 
 #[tokio::test]
 async fn files_follow_each_other_in_time() {
-    let blocks = Blocks::new(&parts(&stream()), &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&parts(&stream()), &config()).await;
     let outcome = merged(&blocks, CompactionLimits { file_bytes_max: 30_000, ..LARGE }, stream()).await;
     let (first, last) = (&outcome.outputs[0].stats, &outcome.outputs[outcome.outputs.len() - 2].stats);
     assert!(first.end_max < last.end_max && outcome.outputs.len() > 2, "{outcome:?}");
 }
 
 #[tokio::test]
-async fn blocks_by_id_are_sliced_when_they_are_merged_by_time() {
-    let mut blocks = Blocks::new(&parts(&stream()), &config(), &[ById]).await;
-    blocks.layout = ByTime;
+async fn blocks_by_id_are_sliced_when_they_are_merged() {
+    let blocks = Blocks::written_by(&parts(&stream()), &config(), &[file_by_id]).await;
     let outcome = merged(&blocks, LARGE, stream()).await;
     let groups = row_groups(&blocks, &outcome.outputs[0].path, outcome.outputs[0].bytes).await;
     let expected: Vec<_> = (0..20).map(|slice| (40, 20 * slice..20 * slice + 20)).collect();
@@ -179,7 +177,7 @@ async fn blocks_by_id_are_sliced_when_they_are_merged_by_time() {
 
 #[tokio::test]
 async fn a_damaged_page_is_not_copied() {
-    let blocks = Blocks::new(&parts(&stream()), &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&parts(&stream()), &config()).await;
     let damaged = &blocks.inputs[1].path;
     let bytes = file(&blocks, damaged).await;
     let library = ParquetRecordBatchReaderBuilder::try_new(bytes.clone()).unwrap();
@@ -195,7 +193,6 @@ async fn a_damaged_page_is_not_copied() {
         inputs,
         description,
         config: config(),
-        layout: ByTime,
         limits: LARGE,
         keep: None,
     };
@@ -205,7 +202,7 @@ async fn a_damaged_page_is_not_copied() {
 
 #[tokio::test]
 async fn a_damaged_filter_is_mended() {
-    let blocks = Blocks::new(&parts(&stream()), &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&parts(&stream()), &config()).await;
     let (sound, damaged) = (merged(&blocks, LARGE, stream()).await, &blocks.inputs[1].path);
     let bytes = file(&blocks, damaged).await;
     let library = ParquetRecordBatchReaderBuilder::try_new(bytes.clone()).unwrap();
@@ -242,7 +239,7 @@ impl KeepTraces for Since {
 
 #[tokio::test]
 async fn row_groups_in_which_nothing_has_expired_are_copied() {
-    let (blocks, since) = (Blocks::new(&parts(&stream()), &config(), &[ByTime]).await, 1050 * SECOND);
+    let (blocks, since) = (Blocks::new(&parts(&stream()), &config()).await, 1050 * SECOND);
     let outcome = blocks.merge(&config(), LARGE, Some(Arc::new(Since(UnixNanos(since))))).await;
     let kept = stream().into_iter().filter(|span| span.start_time_unix_nano >= since).collect();
     assert_eq!(normal(&to_traces_data(&blocks.read(&outcome).await).unwrap()), normal(&data(kept)));
@@ -251,11 +248,11 @@ async fn row_groups_in_which_nothing_has_expired_are_copied() {
 
 #[tokio::test]
 async fn only_the_row_group_of_an_excluded_trace_is_rewritten() {
-    let blocks = Blocks::new(&[data(stream())], &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&[data(stream())], &config()).await;
     let unfiltered = blocks.merge(&config(), LARGE, None).await;
 
     let id: [u8; 16] = stream()[BLOCK_SPANS].trace_id.clone().try_into().unwrap();
-    let blocks = Blocks::new(&[data(stream())], &config(), &[ByTime]).await;
+    let blocks = Blocks::new(&[data(stream())], &config()).await;
     let outcome = blocks
         .merge(&config(), LARGE, Some(Arc::new(ExcludeTraces { ids: [id].into(), may_copy: true })))
         .await;

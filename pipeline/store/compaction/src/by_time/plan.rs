@@ -1,4 +1,4 @@
-//! Plans a compaction by time: which row groups are copied, and which traces are rewritten together.
+//! Plans a compaction: which row groups are copied, and which traces are rewritten together.
 //! Pure. Row groups are numbered in the order of time, and steps follow that order.
 //! Guarantee: each fragment is in one step. All fragments of a trace are in the same one, unless it has more than
 //! `trace_rows_max` rows.

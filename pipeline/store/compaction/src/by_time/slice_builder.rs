@@ -74,7 +74,7 @@ impl SliceBuilder {
             let mut all_kept = None;
             if let Some(filter) = &self.files.merge.keep {
                 let batch = pending.batch(&self.files.target)?;
-                let dropped = pending.drop_traces(&**filter, &batch, 0)?;
+                let dropped = pending.drop_traces(&**filter, &batch)?;
                 self.counts.dropped += dropped;
                 all_kept = (dropped == 0).then_some(batch);
             }

@@ -14,8 +14,8 @@ use crate::entry::version_of;
 use crate::state::{Folded, List};
 use crate::{BlockMeta, PartitionState, Retired, Violation};
 
-/// Version of the snapshot format. Raise it with every change of the state, also with a field that is only added: older
-/// versions ignore it, and write snapshots without it. Only a field whose absence has a safe meaning needs none.
+/// Version of the snapshot format. Raise it with every change of the state, unless that only adds a field whose absence
+/// from stored snapshots has a safe meaning.
 pub(super) const SNAPSHOT_VERSION: u32 = 1;
 /// Most bytes of JSON besides the blocks that are decoded.
 const REST_BYTES_MAX: u64 = 4 << 20;

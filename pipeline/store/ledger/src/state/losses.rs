@@ -1,6 +1,5 @@
 //! When a partition has lost records, as far as its entries have evidence of it.
-//! Earlier releases write snapshots without these times. Answers then do not warn, as in those releases, so snapshots
-//! need no new version.
+//! Snapshots of earlier releases lack these times, and answers then do not warn of the losses before them.
 
 use serde::{Deserialize, Serialize};
 use vivace_model::scan::TimeRange;

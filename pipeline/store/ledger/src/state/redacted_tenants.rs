@@ -1,6 +1,5 @@
 //! The tenants whose traces were redacted from a partition.
-//! Earlier releases write snapshots without them. Then any tenant may be among them, which is what those releases
-//! assume, so snapshots need no new version.
+//! Snapshots of earlier releases lack them. Then any tenant may be among them.
 
 use std::collections::BTreeSet;
 

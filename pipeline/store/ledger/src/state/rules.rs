@@ -185,9 +185,10 @@ fn borrowed(blocks: &[Arc<BlockMeta>]) -> Vec<&BlockMeta> {
     blocks.iter().map(AsRef::as_ref).collect()
 }
 
-/// A compaction keeps the spans of each tenant except for those that it reports as dropped: rows add up. Only expired
-/// spans may leave a tenant without blocks. All inputs must have the same sharding, which pruning by trace id relies
-/// on, and the same incarnation, as offsets of different topics cannot be compared.
+/// A compaction keeps the spans of each tenant except for those that it reports as dropped: rows add up. It has no
+/// output if all spans have expired, or are duplicates of those in other blocks. All inputs must have the same
+/// sharding, which pruning by trace id relies on, and the same incarnation, as offsets of different topics cannot be
+/// compared.
 pub(crate) fn check_merge(
     inputs: &[&BlockMeta],
     outputs: &[BlockMeta],
@@ -226,7 +227,7 @@ pub(crate) fn check_merge(
     let left_out = duplicates.saturating_add(expired);
     let sum = |rows: fn(&Group) -> u64| groups.values().map(rows).fold(0, u64::saturating_add);
     let adds_up = sum(|group| group.before) == sum(|group| group.after).saturating_add(left_out);
-    let wrong = |group: &Group| !adds_up || group.after > group.before || (group.after == 0 && expired == 0);
+    let wrong = |group: &Group| !adds_up || group.after > group.before;
     match groups.iter().find(|(_, group)| wrong(group)) {
         None => Ok(()),
         Some(((tenant, ..), Group { before, after, .. })) => {
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn merges_add_no_rows_and_lose_no_tenant() {
+    fn merges_add_no_rows_and_account_for_those_that_they_drop() {
         let grown = BlockMeta { rows: 21, ..block(3, 0..20) };
         assert!(matches!(
             broken(compacted(&[1, 2], vec![grown])),
@@ -378,7 +379,8 @@ mod tests {
         assert_eq!(with(13, 3, 4), Ok(()));
         assert_eq!(with(0, 0, 20), Ok(()));
         assert_eq!(with(0, 15, 5), Ok(()));
-        for (rows, duplicates, expired) in [(0, 20, 0), (13, 3, 3), (13, 4, 4), (20, 1, 0), (19, 0, 0)] {
+        assert_eq!(with(0, 20, 0), Ok(()));
+        for (rows, duplicates, expired) in [(0, 19, 0), (13, 3, 3), (13, 4, 4), (20, 1, 0), (19, 0, 0)] {
             assert!(matches!(with(rows, duplicates, expired), Err(Violation::Rows { before: 20, .. })));
         }
         let reason = |output| match broken(compacted(&[1], vec![output])) {

@@ -5,7 +5,7 @@ use prost::Message;
 use vivace_block::write_block;
 use vivace_digest::DigestFolder;
 use vivace_ledger::BlockMeta;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{BlockId, Offset, OffsetRange, Sharding, TenantId, UnixNanos};
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
@@ -70,7 +70,7 @@ impl TestPartition {
         let traces = TracesData { resource_spans: vec![of_service(service, spans)] };
         let appended = open.append(&traces.encode_to_vec(), &mut DuplicateFilter::new(1));
         assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
-        let sealed = open.seal(BlockLayout::ByTime);
+        let sealed = open.seal();
 
         let offset = self.blocks.len() as u64;
         let description = BlockDescription {

@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use vivace_block_builder::fingerprint;
 use vivace_doubles::log::MemoryHandle;
-use vivace_ledger::LayoutFile;
 
 use super::*;
 use crate::installation::Pairing;
@@ -131,11 +130,11 @@ impl Scene {
             .await
     }
 
-    /// Deletes the id, the layout and the first entries, as a lifecycle rule does.
+    /// Deletes the id and the first entries, as a lifecycle rule does.
     async fn lose_oldest_files(&self, entries: usize) {
         let store = &self.site.bucket.store;
         let entries = files(store, "ledger/vivace.spans/0").await.into_iter().take(entries);
-        for path in entries.chain([InstallationId::path(), LayoutFile::path()]) {
+        for path in entries.chain([InstallationId::path()]) {
             store.delete(&path).await.unwrap();
         }
     }
@@ -215,7 +214,7 @@ async fn dropping_a_stored_duplicate_is_no_loss() {
     for _ in 0..10 {
         scene.server.send(1).await;
     }
-    scene.server.rig.list(&sealed(&traces(&[1], 0), &BlockConfig::default(), BlockLayout::ById)).await;
+    scene.server.rig.list(&sealed(&traces(&[1], 0), &BlockConfig::default())).await;
     assert_eq!(scene.server.rig.spans(1).await, 4);
 
     scene.replay(everything()).await;
@@ -283,7 +282,7 @@ async fn old_blocks_go_if_their_spans_have_expired_but_not_if_a_replay_lost_them
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_salvaged_installation_keeps_its_layout_and_its_backup() {
+async fn a_salvaged_installation_keeps_its_backup() {
     // The backup's last entry is there, is named by the next, is proven by the topic, or only by the operator.
     for (lost_entries, has_records) in [(1, false), (2, false), (3, true), (3, false)] {
         let scene = Scene::with_blocks(&[&[1], &[2]]).await;
@@ -301,7 +300,6 @@ async fn a_salvaged_installation_keeps_its_layout_and_its_backup() {
             scene.topic.truncate(&scene.site.bucket.topic, P, Offset(4));
         }
         scene.run(Task::Salvage { installation: None }, false).await.unwrap();
-        assert_eq!(LayoutFile::new(Arc::clone(store)).read().await.unwrap(), Some(BlockLayout::ByTime));
         if lost_entries == 3 && !has_records {
             fails(scene.back_up(&to).await, &format!("--salvage --installation {}", id.as_ref().unwrap()));
             scene.run(Task::Salvage { installation: id.clone() }, false).await.unwrap();
@@ -322,11 +320,9 @@ async fn a_salvaged_installation_keeps_its_layout_and_its_backup() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_salvage_takes_the_id_from_the_data_folder_and_switches_no_layout() {
+async fn a_salvage_takes_the_id_from_the_data_folder() {
     let scene = Scene::with_blocks(&[]).await;
     let Site { bucket, folder, .. } = &scene.site;
-    let layout = LayoutFile::new(Arc::clone(&bucket.store));
-    layout.write(BlockLayout::ById).await.unwrap();
     scene.server.send(1).await;
     scene.server.store_log().await;
     let id = InstallationId::ensure(bucket, None).await.unwrap();
@@ -337,7 +333,6 @@ async fn a_salvage_takes_the_id_from_the_data_folder_and_switches_no_layout() {
         scene.run(Task::Salvage { installation: None }, dry_run).await.unwrap();
         assert_eq!(InstallationId::read(&*bucket.store).await.unwrap(), expected);
     }
-    assert_eq!(layout.read().await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]

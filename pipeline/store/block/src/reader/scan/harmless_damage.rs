@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use vivace_model::block::BlockLayout;
 use vivace_parquet::Decoded;
 
 use super::BlockScan;
@@ -24,7 +23,8 @@ impl BlockScan {
         if self.block.source().range(0..PREAMBLE_START).await? != "PAR1" {
             found.push("its first bytes are damaged".to_owned());
         }
-        if self.has_checksums() && self.layout() == BlockLayout::ByTime {
+        // Files without slices of time have no directory.
+        if self.has_checksums() && self.has_time_slices() {
             found.extend(Box::pin(self.footer_damage()).await?.map(str::to_owned));
         }
 

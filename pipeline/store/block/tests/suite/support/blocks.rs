@@ -15,12 +15,12 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use prost::Message;
-use vivace_block::write_block;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_block::{with_version, write_block};
+use vivace_model::block::BlockDescription;
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, TraceId, UnixNanos};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, TracesData};
-use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, SealedBlock};
 use vivace_testkit::{attribute, traces_data};
 
 /// An in-memory store that counts range requests.
@@ -135,14 +135,29 @@ pub(crate) fn traces(traces: u32, spans: u32) -> TracesData {
 
 /// The message as a block's file.
 pub(crate) fn file(data: &TracesData, config: &BlockConfig) -> Vec<u8> {
-    file_laid_out(data, config, BlockLayout::ByTime)
+    write(&seal(data, config), config)
 }
 
-/// As [`file`], with this layout.
-pub(crate) fn file_laid_out(data: &TracesData, config: &BlockConfig, layout: BlockLayout) -> Vec<u8> {
+/// The message as a file of version 2: all its rows are sorted by trace id, and cut into full row groups.
+pub(crate) fn file_by_id(data: &TracesData, config: &BlockConfig) -> Vec<u8> {
+    let one_group = BlockConfig { slice_rows: 1 << 20, row_group_rows_max: 1 << 20, ..config.clone() };
+    let sealed = seal(data, &one_group);
+    let [all] = <[_; 1]>::try_from(sealed.batches()).expect("it has one row group");
+
+    let rows_max = config.row_group_rows_max;
+    let starts = (0..all.num_rows()).step_by(rows_max);
+    let groups = starts.map(|start| all.slice(start, rows_max.min(all.num_rows() - start)));
+    with_version(&write(&sealed.with_batches(groups), config), 2)
+}
+
+fn seal(data: &TracesData, config: &BlockConfig) -> SealedBlock {
     let mut block = OpenBlock::new(TenantId::default(), config);
     let appended = block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1));
     assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
+    block.seal()
+}
+
+fn write(sealed: &SealedBlock, config: &BlockConfig) -> Vec<u8> {
     let description = BlockDescription {
         tenant: TenantId::default(),
         partition: Partition(0),
@@ -151,7 +166,7 @@ pub(crate) fn file_laid_out(data: &TracesData, config: &BlockConfig, layout: Blo
         level: 0,
         created: UnixNanos(0),
     };
-    write_block(&block.seal(layout), &description, config).expect("it is a valid block").to_vec()
+    write_block(sealed, &description, config).expect("it is a valid block").to_vec()
 }
 
 /// A shared store and the file at `path` in it.

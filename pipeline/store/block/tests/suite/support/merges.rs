@@ -8,17 +8,18 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use prost::Message;
-use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
 use vivace_compaction::{
     Compaction, CompactionInput, CompactionLimits, CompactionOutcome, KeepTraces, compact,
 };
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::{attribute, traces_data};
 
+use super::blocks::file;
 use super::rows::everything;
 
 pub(crate) fn description(level: u32) -> BlockDescription {
@@ -39,32 +40,39 @@ pub(crate) fn open(data: &TracesData, config: &BlockConfig) -> OpenBlock {
     block
 }
 
+/// Writes a message as the file of a block.
+pub(crate) type WriteFile = fn(&TracesData, &BlockConfig) -> Vec<u8>;
+
 /// Blocks of several messages in an in-memory store.
 pub(crate) struct Blocks {
     pub(crate) store: Arc<dyn ObjectStore>,
     pub(crate) inputs: Vec<CompactionInput>,
-    /// Of the outputs.
-    pub(crate) layout: BlockLayout,
 }
 
 impl Blocks {
-    /// The inputs have these layouts in turn. The outputs are asked to have the last.
-    pub(crate) async fn new(parts: &[TracesData], config: &BlockConfig, layouts: &[BlockLayout]) -> Self {
+    pub(crate) async fn new(parts: &[TracesData], config: &BlockConfig) -> Self {
+        Self::written_by(parts, config, &[file]).await
+    }
+
+    /// The `writers` take turns.
+    pub(crate) async fn written_by(
+        parts: &[TracesData],
+        config: &BlockConfig,
+        writers: &[WriteFile],
+    ) -> Self {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let mut inputs = Vec::new();
         for (number, part) in parts.iter().enumerate() {
-            let block = open(part, config);
-            if block.is_empty() {
+            if open(part, config).is_empty() {
                 continue;
             }
-            let file =
-                write_block(&block.seal(layouts[number % layouts.len()]), &description(0), config).unwrap();
+            let file = writers[number % writers.len()](part, config);
             let input =
                 CompactionInput { path: format!("in/{number}").into(), file_bytes: file.len() as u64 };
             store.put(&input.path, file.into()).await.unwrap();
             inputs.push(input);
         }
-        Self { store, inputs, layout: layouts[layouts.len() - 1] }
+        Self { store, inputs }
     }
 
     pub(crate) fn reader(&self) -> BlockReader {
@@ -80,7 +88,6 @@ impl Blocks {
         let inputs = self.inputs.clone();
         let job = Compaction {
             elsewhere: Arc::default(),
-            layout: self.layout,
             inputs,
             description: description(1),
             config: config.clone(),
@@ -116,12 +123,8 @@ impl Blocks {
     }
 }
 
-pub(crate) const LARGE: CompactionLimits = CompactionLimits {
-    input_rows_max: 1 << 20,
-    trace_rows_max: 1 << 20,
-    group_bytes_max: usize::MAX,
-    file_bytes_max: 1 << 30,
-};
+pub(crate) const LARGE: CompactionLimits =
+    CompactionLimits { trace_rows_max: 1 << 20, group_bytes_max: usize::MAX, file_bytes_max: 1 << 30 };
 
 pub(crate) fn span(trace: u16, number: u16, attributes: Vec<(&str, Value)>) -> Span {
     let attributes = attributes.into_iter().map(|(key, value)| attribute(key, value));
