@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use vivace_api::changes::{Change, ChangeKind, CulpritKind, Overview};
-use vivace_api::explain::{PartKind, SentencePart};
+use vivace_api::sentence::{PartKind, SentencePart};
 use vivace_input::ResourceScope;
 use vivace_model::UnixNanos;
 

@@ -8,10 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::answers::IncidentAnswer;
-use crate::explain::SentencePart;
+use crate::sentence::SentencePart;
 
-/// How far the time in an id of release 0.5 may be from the start of its incident, in milliseconds.
-pub const START_SLACK_MS: u64 = 2 * 3_600_000;
 /// What the message about incidents says if no span has their environment.
 pub const NOTHING_COMPARED: &str = "no incident can be found";
 

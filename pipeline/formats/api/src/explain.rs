@@ -3,7 +3,6 @@
 //! Without a baseline, the answer describes the mean request. All strings are plain text, and may come from spans.
 
 mod baseline;
-mod sentence;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,9 +11,9 @@ use vivace_model::quantity::{duration, estimated_count, estimated_duration, perc
 use vivace_model::time_units::MILLISECOND;
 
 pub use self::baseline::{Baseline, UnknownBaseline};
-pub use self::sentence::{PartKind, Quotation, SentencePart};
 use crate::changes::Culprit;
 use crate::differences::Comparison;
+use crate::sentence::SentencePart;
 
 /// How requests differ from a baseline, and why.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

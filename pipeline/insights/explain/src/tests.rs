@@ -9,7 +9,8 @@ mod rates;
 mod routes;
 mod signs;
 
-use vivace_api::explain::{Explanation, FindingKind, NodeChanges, NodeKind, PartKind, SentencePart, Verdict};
+use vivace_api::explain::{Explanation, FindingKind, NodeChanges, NodeKind, Verdict};
+use vivace_api::sentence::{PartKind, SentencePart};
 use vivace_model::time_units::SECOND;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::common::{InstrumentationScope, KeyValue};

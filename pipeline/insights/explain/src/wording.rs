@@ -10,7 +10,8 @@ use std::collections::HashMap;
 use std::error::Error;
 
 use vivace_api::changes::Change;
-use vivace_api::explain::{Quotation, Who};
+use vivace_api::explain::Who;
+use vivace_api::sentence::Quotation;
 use vivace_incidents::changes::phrase::{Phrase, phrase};
 use vivace_incidents::changes::wording::ALL_SPANS_MISSING;
 use vivace_model::counted;

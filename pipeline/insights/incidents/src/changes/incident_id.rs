@@ -1,18 +1,18 @@
 //! Reads the id of an incident: `20261230-0825-1f3a9c`. It has the minute of its start and a hash of a service.
-//! So a link finds its incident without any record, also one of release 0.5.
+//! So a link finds its incident without any record.
 
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_api::changes::START_SLACK_MS;
-use vivace_detector::{Incident, service_hash};
+use vivace_detector::{HOUR, Incident, Minute, service_hash};
 use vivace_model::UnixNanos;
-use vivace_model::time_units::MILLISECOND;
 
 use super::counting::minute_of;
 
 /// The time before its start that is shown of an incident.
 const AROUND_START: Duration = Duration::from_mins(30);
+/// Maximum time by which the minute in an id may precede the start of its incident. A replay may find a later start.
+const START_SLACK: Minute = 2 * HOUR;
 const MINUTE_FORMAT: &str = "%Y%m%d-%H%M";
 const HASHES_LENGTH: usize = 6;
 
@@ -53,13 +53,12 @@ impl IncidentId {
     /// another service, which then affects the first.
     pub(super) fn select(&self, incidents: Vec<Incident>) -> Option<Incident> {
         let start = minute_of(self.start.0);
-        let slack = minute_of(START_SLACK_MS * MILLISECOND);
 
         let candidates = incidents.into_iter().filter(|incident| {
             let own = incident.service().map_or("", |service| service.name.as_str());
             let mut services =
                 incident.symptoms().map(|symptom| symptom.key.service.name.as_str()).chain([own]);
-            let is_near = (incident.since.saturating_sub(slack)..=incident.until).contains(&start)
+            let is_near = (incident.since.saturating_sub(START_SLACK)..=incident.until).contains(&start)
                 && !incident.is_harmless()
                 && services.any(|name| service_hash(name) == self.service_hash);
             is_near || incident.has_id(&self.text)

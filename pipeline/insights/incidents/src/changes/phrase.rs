@@ -1,7 +1,7 @@
 //! Words from which the wording modules of `changes` and vivace-explain make their sentences.
 //! Guarantee: a phrase can only be joined with others. Nothing can search or edit its words.
 
-use vivace_api::explain::{PartKind, Quotation, SentencePart};
+use vivace_api::sentence::{PartKind, Quotation, SentencePart};
 
 /// A sentence names so many things, and counts the others.
 const NAMES_MAX: usize = 3;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use vivace_api::changes::{self as api, CulpritKind};
-use vivace_api::explain::PartKind;
+use vivace_api::sentence::PartKind;
 use vivace_detector::{
     Callee, Culprit, Ending, Evidence, Flow, Incident, Minute, OVERDUE_NANOS, Part, SeriesKey, Service,
     Signal, Symptom, WAIT_NANOS_MIN,

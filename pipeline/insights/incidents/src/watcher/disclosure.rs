@@ -5,7 +5,7 @@
 use regex::Regex;
 use serde_json::Value;
 use vivace_api::changes::Change;
-use vivace_api::explain::{Quotation, SentencePart};
+use vivace_api::sentence::{Quotation, SentencePart};
 use vivace_runtime::HIDDEN;
 
 use super::config::IncidentsConfig;

@@ -1,7 +1,7 @@
 //! The sentences about a new kind of error.
 
 use vivace_api::changes::{Change, NewError};
-use vivace_api::explain::PartKind;
+use vivace_api::sentence::PartKind;
 use vivace_model::counted;
 
 use super::kind::ErrorKind;
