@@ -1,10 +1,8 @@
 //! An incident reaches a real Alertmanager and a webhook when it opens and when it ends, also across a restart.
-//! An upgrade and a rollback repeat no message.
 
-mod ignored_errors;
+mod upgrades;
 
 use std::ops::Range;
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -157,113 +155,6 @@ async fn open_and_end() -> Result<()> {
     let output = String::from_utf8_lossy(&tried.stdout);
     ensure!(tried.status.success() && output.contains("would have sent 1 incident."), "{tried:?}");
     ensure!(bodies(&received, "/routed", 3).await?[2]["commonLabels"]["service"] == "vivace-test");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the binary"]
-async fn upgrades_and_rollbacks_repeat_no_message() {
-    bounded(3 * LOOK_LIMIT, Box::pin(upgrade_and_roll_back())).await.unwrap();
-}
-
-/// Under each version, one more service fails. Without a previous version, the current one takes both parts.
-async fn upgrade_and_roll_back() -> Result<()> {
-    let previous = std::env::var_os("VIVACE_PREVIOUS_BINARY").map(PathBuf::from).filter(|binary| {
-        Command::new(binary).args(["notify", "--help"]).output().is_ok_and(|output| output.status.success())
-    });
-    let (received, hooks, _server) = start_webhooks().await?;
-    let options = VivaceOptions::embedded()
-        .blocks_every(Duration::from_secs(1))
-        .set("VIVACE_INCIDENTS_ALERTMANAGER_URL", &hooks)
-        .set("VIVACE_INCIDENTS_WEBHOOK_URL", format!("{hooks}/direct"));
-    let mut vivace = Vivace::prepare(options)?;
-
-    // The spans reach beyond the end of the test.
-    let end = SystemClock.now().as_secs() + 10 * 60;
-    let services = ["cart", "orders", "checkout"];
-    for (turn, binary) in [previous.as_deref(), None, previous.as_deref()].into_iter().enumerate() {
-        vivace.reconfigure(|options| options.binary(binary));
-        vivace.spawn()?;
-        vivace.wait_ready().await?;
-        send(&vivace, services[turn], end, 0..90, 0..20, &["pay"]).await?;
-
-        // The gauge is set when a round has sent all its messages, and has stored that.
-        bodies(&received, "/direct", turn + 1).await?;
-        has_urgent_incidents(&vivace, turn + 1).await?;
-
-        let messages = bodies(&received, "/direct", 0).await?;
-        ensure!(messages.iter().map(|message| &message["service"]).eq(&services[..=turn]), "{messages:?}");
-        for message in messages {
-            let path = format!("/api/incidents?id={}", message["id"].as_str().unwrap_or_default());
-            let found: Value = serde_json::from_str(&vivace.client().get(&path).send().await?.text())?;
-            ensure!(found["incidents"][0]["id"] == message["id"], "{path}: {found}");
-        }
-        vivace.sigterm().await?;
-    }
-
-    let requests = bodies(&received, "/api/v2/alerts", 3).await?;
-    let alerts = requests.iter().filter_map(Value::as_array).flatten();
-    let mut labels: Vec<_> = alerts.filter_map(|alert| alert["labels"].as_object().cloned()).collect();
-    labels.retain(|labels| labels["service"] == services[0]);
-    for labels in &mut labels {
-        // Alertmanager ignores empty labels.
-        labels.retain(|_, value| value != "");
-    }
-    labels.dedup();
-    ensure!(labels.len() == 1, "the first alert has changed its labels: {labels:?}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the binary and Alertmanager"]
-async fn upgrades_and_rollbacks_keep_the_view_of_an_alert_which_reaches_alertmanager() {
-    bounded(3 * LOOK_LIMIT, Box::pin(alert_and_roll_back())).await.unwrap();
-}
-
-/// Without a previous version, the current one takes its part.
-async fn alert_and_roll_back() -> Result<()> {
-    let (received, hooks, _server) = start_webhooks().await?;
-    let folder = tempfile::tempdir()?;
-    let port = free_port()?;
-    let _alertmanager = start_alertmanager(folder.path(), port, &format!("{hooks}/routed"))?;
-    let options = VivaceOptions::embedded()
-        .blocks_every(Duration::from_secs(1))
-        .set("VIVACE_INCIDENTS_ALERTMANAGER_URL", format!("http://127.0.0.1:{port}"));
-    let mut vivace = Vivace::start(options).await?;
-
-    // The requests have always taken 20 ms, so the detector finds nothing.
-    send(&vivace, "checkout", SystemClock.now().as_secs() + 10 * 60, 0..40, 0..0, &["pay"]).await?;
-    let file = folder.path().join("alerts.yaml");
-    let rule = "{name: Slow, query: '{ }', by: [service], measure: p95, above: 10ms, duration: 5m}";
-    std::fs::write(&file, format!("alerts: [{rule}]"))?;
-    let applied =
-        vivace.operate(&["alerts", "apply", &file.to_string_lossy(), "--endpoint", &vivace.api()]).await?;
-    ensure!(applied.status.success(), "{applied:?}");
-
-    let firing = bodies(&received, "/routed", 1).await?.remove(0);
-    let Value::Object(labels) = &firing["commonLabels"] else { anyhow::bail!("{firing}") };
-    ensure!(labels["rule"] == "Slow" && labels["service"] == "checkout", "{firing}");
-    ensure!(
-        firing["commonAnnotations"]["traces"].as_str().is_some_and(|links| links.contains("/trace/")),
-        "{firing}"
-    );
-
-    let previous = std::env::var_os("VIVACE_PREVIOUS_BINARY").map(PathBuf::from);
-    for binary in [previous.as_deref(), None] {
-        vivace.sigterm().await?;
-        vivace.reconfigure(|options| options.binary(binary));
-        vivace.spawn()?;
-        vivace.wait_ready().await?;
-
-        let saved: Value = vivace.client().get("/api/saved/views").send().await?.json()?;
-        let url = saved["views"][0]["url"].as_str().unwrap_or_default();
-        ensure!(saved["views"][0]["damaged"] == false && url.starts_with("search?view=groups"), "{saved}");
-        let listed: Value = vivace.client().get("/api/incidents").send().await?.json()?;
-        ensure!(listed["message"].is_null(), "{listed}");
-    }
-
-    let exported = vivace.operate(&["alerts", "export", "--endpoint", &vivace.api()]).await?;
-    ensure!(String::from_utf8_lossy(&exported.stdout).contains("above: '10ms'"), "{exported:?}");
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! This process's copy of the journal of redactions. It is read only where a trace is kept.
 //!
-//! A redaction deletes kept traces itself. But release 0.5 does not, and a copy may be written just afterwards.
+//! A redaction deletes kept traces itself. But it may crash before that, and a copy may be written just afterwards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

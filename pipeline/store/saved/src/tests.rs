@@ -44,7 +44,7 @@ async fn files(store: &SavedStore) -> Vec<SavedFile> {
     SavedFile::list(&*store.bucket, None).await.unwrap()
 }
 
-/// Writes only the journal, as release 0.5 does.
+/// Writes only the journal, as a redaction does that crashes afterwards.
 async fn redact(store: &SavedStore, number: usize) {
     let mut traces = RedactedTraces::default();
     traces.insert(None, *id(number).as_bytes());

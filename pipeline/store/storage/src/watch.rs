@@ -4,7 +4,6 @@
 //! watch/<tenant>/{state,records,answers}/<version, 20 digits>.json
 //! ```
 //!
-//! They are not below `incidents/`, where release 0.5 would take them for versions of its own journal.
 //! Does not own: their content (`docs/reference/formats/incidents.md`).
 
 use object_store::path::Path;

@@ -96,7 +96,7 @@ impl Part {
 
 /// The name of a series. Those of a service sort together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(from = "StoredKey", into = "StoredKey")]
+#[serde(from = "StoredKey")]
 pub struct SeriesKey {
     /// The service that sent the spans.
     pub service: Service,
@@ -104,28 +104,18 @@ pub struct SeriesKey {
     pub part: Part,
 }
 
-/// Release 0.6 reads the same records, and would refuse a part that it does not know. It gets the requests instead.
-#[derive(Serialize, Deserialize)]
+/// A key as it is read. In the records of release 0.7, the part of steps and queues is in `exactPart`.
+#[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StoredKey {
     service: Service,
     part: Part,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     exact_part: Option<Part>,
 }
 
 impl From<StoredKey> for SeriesKey {
     fn from(stored: StoredKey) -> Self {
         Self { service: stored.service, part: stored.exact_part.unwrap_or(stored.part) }
-    }
-}
-
-impl From<SeriesKey> for StoredKey {
-    fn from(SeriesKey { service, part }: SeriesKey) -> Self {
-        match part {
-            Part::Steps | Part::Queue(..) => Self { service, part: Part::Requests, exact_part: Some(part) },
-            _ => Self { service, part, exact_part: None },
-        }
     }
 }
 
@@ -220,5 +210,22 @@ impl Track {
 
     fn position(&self, start: Minute) -> usize {
         self.0.partition_point(|(earlier, _)| *earlier < start)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_key_of_release_0_7_is_read_with_its_exact_part() {
+        let service = json!({"name": "cart", "namespace": null});
+        let stored = json!({"service": service, "part": "requests", "exactPart": "steps"});
+
+        let key: SeriesKey = serde_json::from_value(stored).unwrap();
+        assert_eq!(key.part, Part::Steps);
+        assert_eq!(json!(key), json!({"service": service, "part": "steps"}));
     }
 }

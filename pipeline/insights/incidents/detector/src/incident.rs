@@ -101,7 +101,7 @@ pub struct Worsening {
 pub struct Identity {
     /// Its id.
     pub id: String,
-    /// Empty for spans without one. None matches any, for the records of release 0.5.
+    /// Empty for spans without one. None matches any, because an imported record may name none.
     pub environment: Option<String>,
     /// Its service. Without a namespace, it matches any.
     pub service: Service,

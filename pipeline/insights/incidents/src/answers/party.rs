@@ -23,7 +23,7 @@ pub(super) enum Party<'a> {
 impl<'a> Party<'a> {
     /// There is at least one.
     pub(super) fn culprits(change: &'a Change) -> Vec<Self> {
-        // Release 0.6 would skip a new field of a scope, and so mute a whole environment.
+        // The API and stored mutes name a rule and its group as a dependency, so one comparison serves both.
         if let Some(name) = &change.alert_key {
             return vec![Self::Dependency { name, system: None }];
         }

@@ -1,11 +1,10 @@
 //! What the watcher does after an upgrade that has changed the roles of spans, and so its series.
 //! Owns: when it starts afresh, and which incidents are not sent because only the upgrade may have caused them.
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use vivace_detector::{DAY, HOUR, HOURS_BEFORE, Identity, Incident, Minute, Signal, Symptom};
 
-use super::counting::Environment;
-use super::reader::{Checkpoints, Normals};
+use super::reader::Normals;
 
 /// Maximum time for which the watcher waits for the recount. The earlier days of some tenants are never readable.
 const RECOUNT_MAX: Minute = DAY;
@@ -19,9 +18,9 @@ const LEVEL_FOUND_AFTER: Minute = HOUR / 2;
 pub(super) struct Upgrade {
     /// When the watcher has noticed it.
     noticed: Minute,
-    /// The checkpoint of the earlier release.
+    /// The last checkpoint with the old roles.
     checkpoint: Minute,
-    /// The incidents that were open and urgent there.
+    /// The urgent incidents that had not closed by then.
     known: Vec<KnownIncident>,
     /// Whether a round has started afresh with the earlier days.
     pub(super) is_recounted: bool,
@@ -33,67 +32,21 @@ struct KnownIncident {
     has_worsened: bool,
 }
 
-/// What release 0.6 stores as its progress, as far as it is read. That release requires these fields, so they are
-/// written empty: after a rollback it starts afresh, too.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct EarlierProgress {
-    checkpoints: EarlierCheckpoints,
-    backlogs: EarlierBacklogs,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct EarlierCheckpoints {
-    next: Minute,
-    #[serde(serialize_with = "as_empty")]
-    environments: Vec<(Environment, EarlierCheckpoint)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-struct EarlierCheckpoint {
-    groups: Vec<EarlierGroup>,
-}
-
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-struct EarlierGroup {
-    incident: Option<EarlierIncident>,
-}
-
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-struct EarlierIncident {
-    record: Incident,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct EarlierBacklogs {
-    sampled_until: Minute,
-    incidents: Vec<Incident>,
-}
-
-fn as_empty<S: Serializer, T>(_: &[T], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq([(); 0])
-}
-
 impl Upgrade {
-    /// Takes the progress of the earlier release, in either form.
-    pub(super) fn new(earlier: &EarlierProgress, current: &Checkpoints, now: Minute) -> Self {
-        let EarlierProgress { checkpoints, backlogs } = earlier;
-        let groups = checkpoints.environments.iter().flat_map(|(_, checkpoint)| &checkpoint.groups);
-        let records =
-            groups.filter_map(|group| Some(&group.incident.as_ref()?.record)).chain(&backlogs.incidents);
-
-        let urgent = records
-            .chain(current.open())
-            .filter(|incident| incident.ending.is_none() && incident.urgent_at.is_some());
-        let known = urgent.map(|incident| KnownIncident {
-            identity: incident.identity(),
-            has_worsened: incident.worsening.is_some(),
-        });
-        Self {
-            noticed: now,
-            checkpoint: checkpoints.next.max(current.next),
-            known: known.collect(),
-            is_recounted: false,
-        }
+    /// `records` are the incidents that were found with the old roles.
+    pub(super) fn new<'a>(
+        checkpoint: Minute,
+        records: impl Iterator<Item = &'a Incident>,
+        now: Minute,
+    ) -> Self {
+        let known = records
+            .filter(|record| record.closed_at.is_none_or(|closed_at| closed_at > checkpoint))
+            .filter(|record| record.urgent_at.is_some() && !record.is_withheld)
+            .map(|record| KnownIncident {
+                identity: record.identity(),
+                has_worsened: record.worsening.is_some(),
+            });
+        Self { noticed: now, checkpoint, known: known.collect(), is_recounted: false }
     }
 
     /// Whether it has left the history, so that no round can find an incident from before it.
@@ -146,7 +99,7 @@ impl Upgrade {
         !is_new || may_be_habit
     }
 
-    /// Whether the earlier release had found it, and as grave. It is then sent as usual, as when its mute expires.
+    /// Whether the old roles had shown it, and as grave. It is then sent as usual, as when its mute expires.
     fn was_known(&self, incident: &Incident) -> bool {
         self.known.iter().any(|known| {
             incident.since <= self.checkpoint
@@ -186,7 +139,7 @@ mod tests {
             since: origin - HOUR,
             until: None,
         };
-        let mut upgrade = Upgrade::new(&EarlierProgress::default(), &Checkpoints::default(), origin + DAY);
+        let mut upgrade = Upgrade::new(0, std::iter::empty(), origin + DAY);
         upgrade.known.push(KnownIncident { identity, has_worsened: false });
 
         let given = [(DAY, "orders"), (9 * DAY, "orders"), (9 * DAY, "billing"), (origin + HOUR, "orders")];

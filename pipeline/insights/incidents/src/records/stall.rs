@@ -1,9 +1,10 @@
 //! A stall of the watcher: the incident that Vivace itself has while it cannot judge a tenant's spans.
-//! It is no [`Incident`](vivace_detector::Incident), because release 0.6 refuses records with an unknown signal.
+//! It is no [`Incident`](vivace_detector::Incident), because it has no series, symptom or culprit, and must be stored
+//! while the detector cannot run.
 
 use serde::{Deserialize, Serialize};
 use vivace_api::changes::{Change, ChangeKind, IncidentState};
-use vivace_api::explain::PartKind;
+use vivace_api::sentence::PartKind;
 use vivace_detector::{Minute, Service, Signal, incident_id};
 
 use crate::changes::phrase::{Phrase, phrase};

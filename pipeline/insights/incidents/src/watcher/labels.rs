@@ -10,7 +10,6 @@ use vivace_model::TenantId;
 
 use super::config::IncidentsConfig;
 use super::credentials::scrubbed_value;
-use super::message::inert;
 
 const ALERT_NAME: &str = "VivaceIncident";
 
@@ -73,16 +72,8 @@ fn quoted(value: &str) -> String {
     if value.contains(['/', '=', '"']) { json!(value).to_string() } else { value.to_owned() }
 }
 
-/// The labels of an alert that release 0.5 has fired. With any others, it would be a second alert.
-pub(super) fn of_release_0_5(tenant: Option<&TenantId>, id: &str, incident: &Change) -> Labels {
-    let mut labels = identity(tenant, id, incident);
-    for name in ["service", "service_namespace"] {
-        labels.entry(name.into()).and_modify(|value| *value = inert(value));
-    }
-    labels
-}
-
-fn identity(tenant: Option<&TenantId>, id: &str, incident: &Change) -> Labels {
+/// The labels that no setting adds.
+pub(super) fn identity(tenant: Option<&TenantId>, id: &str, incident: &Change) -> Labels {
     let kind = json!(incident.kind);
     let labels = [
         ("alertname", ALERT_NAME),
@@ -205,13 +196,9 @@ mod tests {
     }
 
     #[test]
-    fn the_plain_name_can_be_kept_and_the_alerts_of_release_0_5_stay() {
+    fn the_plain_name_can_be_kept() {
         let config = IncidentsConfig { service_in_alert_name: false, ..IncidentsConfig::default() };
         let labels = of(&config, None, "1", &incident(), &BTreeMap::new());
         assert_eq!(labels["alertname"], "VivaceIncident");
-
-        let adopted = of_release_0_5(None, "1", &incident());
-        assert_eq!(adopted["service"], "Catalog.\u{200b}API");
-        assert_eq!(adopted.len(), 8);
     }
 }

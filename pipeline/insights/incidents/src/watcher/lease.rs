@@ -15,12 +15,11 @@ const LEASE_MAX: Duration = Duration::from_mins(15);
 
 /// Who watches the tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Lease {
     /// A random number of the process.
     pub(super) holder: u64,
     pub(super) until_ms: u64,
-    /// Release 0.6 names none.
-    #[serde(default)]
     pub(super) recipients: Recipients,
 }
 
@@ -135,14 +134,5 @@ mod tests {
             assert_eq!(other.standing(&lease, NOW), standing, "{other:?}");
             assert_eq!(other.standing(&lease, NOW.after(Duration::from_secs(90))), Standing::Free);
         }
-    }
-
-    #[test]
-    fn a_lease_of_release_0_6_is_respected_unless_this_process_can_notify() {
-        let until_ms = NOW.as_millis() + 1000;
-        let lease = serde_json::from_value(serde_json::json!({"holder": 1, "until_ms": until_ms})).unwrap();
-
-        assert_eq!(candidate(2, "", "", &[]).standing(&lease, NOW), Standing::Foreign);
-        assert_eq!(candidate(2, "http://hook/", "", &[]).standing(&lease, NOW), Standing::Preemptible);
     }
 }

@@ -14,7 +14,7 @@ use crate::alerts::AlertChange;
 
 /// The length of a minute.
 pub(super) const MINUTE_MS: u64 = 60_000;
-/// Time for which a notice is kept after its end, and its message retried. Release 0.5 has the same.
+/// Time for which a notice is kept after its end, and its message retried.
 const KEPT_MS: u64 = 25 * 60 * MINUTE_MS;
 /// Maximum age of the end of an incident that is still sent, if it came and went while nobody watched.
 const MISSED_MS: u64 = 60 * MINUTE_MS;
@@ -62,8 +62,6 @@ pub(super) struct Notice {
     pub(super) ending: Option<Ending>,
     /// When the ending was found.
     pub(super) closed_ms: Option<u64>,
-    /// Whether release 0.5 has made it.
-    pub(super) is_adopted: bool,
     /// By the name of each destination that gets a message only once.
     pub(super) deliveries: BTreeMap<String, Delivery>,
 }
@@ -225,7 +223,7 @@ impl Notices {
 
     /// Drops what no destination needs any more.
     pub(super) fn expire(&mut self, now_ms: u64) {
-        self.0.retain(|notice| !is_expired(notice.closed_ms, now_ms));
+        self.0.retain(|notice| notice.closed_ms.is_none_or(|closed_ms| now_ms <= closed_ms + KEPT_MS));
         for notice in self.0.iter_mut().filter(|notice| notice.ending.is_some() && !notice.is_alert(now_ms)) {
             notice.labels.clear();
         }
@@ -357,10 +355,9 @@ impl Notice {
         }
     }
 
-    /// Whether its incident has had a bad minute since it ended. A norm of release 0.5 is known to go on.
+    /// Whether its incident has had a bad minute since it ended.
     fn has_relapsed(&self, incident: &Incident) -> bool {
-        let is_old_norm = self.is_adopted && matches!(self.status(), Status::Norm(_));
-        !is_old_norm && self.closed_ms < Some(millis(incident.until))
+        self.closed_ms < Some(millis(incident.until))
     }
 
     fn follow(&mut self, change: Option<&Change>, now_ms: u64) {
@@ -383,16 +380,11 @@ impl Notice {
 
 impl Delivery {
     /// Takes the other one, if that has come further.
-    pub(super) fn merge(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         *self = std::cmp::max_by_key(other, *self, |delivery| {
             (delivery.told.map(|state| state != IncidentState::Open), delivery.claimed_ms)
         });
     }
-}
-
-/// Whether a notice that was closed at this time is dropped.
-pub(super) fn is_expired(closed_ms: Option<u64>, now_ms: u64) -> bool {
-    closed_ms.is_some_and(|closed_ms| closed_ms + KEPT_MS < now_ms)
 }
 
 /// The start of a minute.

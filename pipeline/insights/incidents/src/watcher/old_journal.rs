@@ -1,25 +1,28 @@
-//! The journal of release 0.5, which has the incidents of all tenants below `incidents/`. Pure.
-//!
-//! The watcher of a tenant moves its notices out of it, so an upgrade repeats no message.
+//! The migration of release 0.5's journal, which has the incidents of all tenants below `incidents/`.
+//! Guarantee: an incident that was sent keeps its id and labels. The journal is deleted only once the states of all its
+//! tenants are stored, and an import that is repeated adds no incident twice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use tracing::info;
 use vivace_api::changes::{Change, ChangeKind};
 use vivace_detector::{Identity, Service, Signal};
-use vivace_model::TenantId;
+use vivace_model::{TenantId, UnixNanos};
+use vivace_storage::{Document, DocumentError};
 
-use super::labels;
-use super::notices::{Delivery, Ending, Notice, Notices, is_expired, minute};
+use super::labels::{self, Labels};
+use super::message::inert;
+use super::notices::{Delivery, Ending, Notice, minute};
+use super::record_store::RecordStore;
+use super::records::State;
 
 /// Its folder in the bucket.
-pub(super) const FOLDER: &str = "incidents";
+const FOLDER: &str = "incidents";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct OldJournal {
-    watched_since_ms: u64,
+struct OldJournal {
     incidents: Vec<OldRecord>,
 }
 
@@ -38,60 +41,63 @@ struct OldRecord {
     ending: Option<Ending>,
     closed_ms: Option<u64>,
     deliveries: BTreeMap<String, Delivery>,
-    /// The fields that only release 0.5 uses.
-    #[serde(flatten)]
-    rest: Map<String, Value>,
 }
 
-impl OldJournal {
-    /// The tenants with an open incident that was sent.
-    pub(super) fn alerted_tenants(&self) -> impl Iterator<Item = &TenantId> {
-        let open = self.incidents.iter().filter(|record| record.is_urgent && record.ending.is_none());
-        open.map(|record| &record.tenant)
+/// Moves the urgent incidents of the journal into the states of their tenants. The others were never sent, and replays
+/// find them again.
+pub(super) async fn import(
+    store: &RecordStore,
+    has_tenants: bool,
+    now: UnixNanos,
+) -> Result<(), DocumentError> {
+    let mut journal = Document::<OldJournal>::new(store.bucket(), FOLDER);
+    journal.refresh().await?;
+
+    let urgent: Vec<_> = journal.value().incidents.iter().filter(|record| record.is_urgent).collect();
+    let tenants: BTreeSet<_> = urgent.iter().map(|record| &record.tenant).collect();
+    for tenant in tenants {
+        let mut documents = store.unshared(tenant);
+        documents.refresh_by_listing().await?;
+
+        let known: BTreeSet<_> = documents.records().identities().map(|known| known.id.clone()).collect();
+        let unknown: Vec<_> =
+            urgent.iter().filter(|record| record.tenant == *tenant && !known.contains(&record.id)).collect();
+        let ((), stored) = documents
+            .state
+            .change(|state| {
+                for record in &unknown {
+                    record.add_to(state, has_tenants, now.as_millis());
+                }
+            })
+            .await;
+        stored?;
     }
 
-    /// Takes over what release 0.5 has sent. Returns the incidents that were not known yet.
-    pub(super) fn import(
-        &self,
-        tenant: &TenantId,
-        has_tenants: bool,
-        notices: &mut Notices,
-        now_ms: u64,
-    ) -> Vec<Identity> {
-        let mut adopted = Vec::new();
-        for record in self.incidents.iter().filter(|record| record.tenant == *tenant && record.is_urgent) {
-            if let Some(notice) = notices.0.iter_mut().find(|notice| notice.id == record.id) {
-                merge(&mut notice.deliveries, &record.deliveries);
-            } else if !is_expired(record.closed_ms, now_ms) {
-                notices.0.push(record.notice(has_tenants, now_ms));
-                adopted.push(record.identity(now_ms));
-            }
-        }
-        adopted
+    // A damaged version may have incidents that its predecessor lacks, so the operator decides about it.
+    if journal.exists() && journal.damage().is_none() {
+        journal.delete().await?;
+        info!("moved the incidents of release 0.5 from {FOLDER}/ into the records of their tenants");
     }
-
-    /// Drops the records of a tenant, once its state has them. An open one would be adopted again after its end.
-    pub(super) fn remove(&mut self, tenant: &TenantId) {
-        self.incidents.retain(|record| record.tenant != *tenant);
-    }
+    Ok(())
 }
 
 impl OldRecord {
+    /// Another process that starts at the same time may have added it already.
+    fn add_to(&self, state: &mut State, has_tenants: bool, now_ms: u64) {
+        if state.notices.0.iter().all(|notice| notice.id != self.id) {
+            state.notices.0.push(self.notice(has_tenants, now_ms));
+            state.identities.insert(self.id.clone(), self.identity(now_ms));
+        }
+    }
+
     fn notice(&self, has_tenants: bool, now_ms: u64) -> Notice {
-        let change = Change {
-            environment: self.environment.clone(),
-            service: self.service.clone(),
-            namespace: self.namespace.clone(),
-            kind: self.kind,
-            ..Change::default()
-        };
         Notice {
             id: self.id.clone(),
             incident: self.id.clone(),
-            labels: labels::of_release_0_5(has_tenants.then_some(&self.tenant), &self.id, &change),
-            environment: change.environment,
-            service: change.service,
-            namespace: change.namespace,
+            labels: self.labels(has_tenants),
+            environment: self.environment.clone(),
+            service: self.service.clone(),
+            namespace: self.namespace.clone(),
             kind: self.kind,
             since_ms: self.since_ms,
             // What became worse before was for release 0.5 to send.
@@ -101,9 +107,20 @@ impl OldRecord {
             missing_since_ms: self.missing_since_ms,
             ending: self.ending,
             closed_ms: self.closed_ms,
-            is_adopted: true,
             deliveries: self.deliveries.clone(),
         }
+    }
+
+    /// The labels that its alert has fired with. With any others, Alertmanager would take it for a second alert.
+    fn labels(&self, has_tenants: bool) -> Labels {
+        let change = Change {
+            environment: self.environment.clone(),
+            service: inert(&self.service),
+            namespace: self.namespace.as_deref().map(inert),
+            kind: self.kind,
+            ..Change::default()
+        };
+        labels::identity(has_tenants.then_some(&self.tenant), &self.id, &change)
     }
 
     fn identity(&self, now_ms: u64) -> Identity {
@@ -130,11 +147,5 @@ impl OldRecord {
             since: minute(self.since_ms),
             until: Some(minute(self.ending.map_or(now_ms, |ending| ending.at_ms))),
         }
-    }
-}
-
-fn merge(own: &mut BTreeMap<String, Delivery>, others: &BTreeMap<String, Delivery>) {
-    for (destination, delivery) in others {
-        own.entry(destination.clone()).or_default().merge(*delivery);
     }
 }

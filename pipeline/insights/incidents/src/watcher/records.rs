@@ -186,14 +186,13 @@ impl TenantRecords {
         found: &mut [Incident],
         judged: &Range<Minute>,
         since: Minute,
-        adopted: &[Identity],
     ) -> Vec<Incident> {
         let (settled, unsettled): (Vec<_>, Vec<_>) =
             self.incidents().partition(|record| had_closed(record, judged.start));
         let unsettled: BTreeMap<_, _> =
             unsettled.into_iter().map(|record| (record.id.as_str(), record)).collect();
 
-        let candidates = self.identities().chain(adopted).filter(|identity| {
+        let candidates = self.identities().filter(|identity| {
             unsettled.contains_key(identity.id.as_str()) || identity.until > Some(judged.start)
         });
         let published = self.identities().map(|identity| &identity.id).collect();

@@ -17,7 +17,6 @@ use super::alerts::{Evaluated, Rules};
 use super::config::Format;
 use super::gaps::{self, FILL_EVERY};
 use super::notices::{Claim, millis, minute};
-use super::old_journal::OldJournal;
 use super::record_store::{Documents, SharedDocuments};
 use super::retention;
 use super::sender::{Turn, caller_for};
@@ -61,12 +60,15 @@ impl Reporter {
         documents: &SharedDocuments,
         current: &mut Documents,
     ) -> Self {
+        let records = current.records();
         Self {
             shared: Arc::clone(shared),
             tenant: tenant.clone(),
             documents: Arc::clone(documents),
             versions_read: current.versions_read(),
-            progress: current.records().progress().cloned(),
+            progress: records
+                .progress()
+                .map(|progress| progress.resumed(records.incidents(), shared.api.now())),
             answers: Arc::default(),
             rules: Rules::default(),
             unrecorded: Watched::default(),
@@ -255,8 +257,7 @@ impl Reporter {
             answers: &self.answers,
             now_ms: now.as_millis(),
         };
-        let old_journal = shared.old_journal().await.map(|journal| OldJournal::clone(journal.value()));
-        let (mut state, claims) = step.apply(old_journal.as_ref());
+        let (mut state, claims) = step.apply();
         if state.notices.are_alerts_full() {
             warn!(%tenant, "there are too many incidents, so new ones are not sent");
         }
@@ -273,7 +274,6 @@ impl Reporter {
         }
         match documents.state.replace(state).await {
             Err(DocumentError::Conflict) => return None,
-            Ok(()) if old_journal.is_some() => shared.remove_from_old_journal(tenant).await,
             stored => shared.note(stored),
         }
 

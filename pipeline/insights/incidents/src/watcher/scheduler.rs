@@ -20,11 +20,11 @@ use vivace_storage::{DocumentError, watch};
 use super::config::IncidentsConfig;
 use super::destination::SendError;
 use super::metrics::IncidentMetrics;
-use super::retention;
 use super::sender::Explainer;
 use super::shared::{Shared, TURN_EVERY};
 use super::stores::IncidentStores;
 use super::tenant_watcher::TenantWatcher;
+use super::{old_journal, retention};
 
 /// Maximum age of the newest span of a tenant that begins to be watched. An import of older ones is no silence.
 const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
@@ -63,6 +63,10 @@ impl Watcher {
 
     /// Runs until it is dropped.
     pub async fn run(mut self) {
+        let api = &self.shared.api;
+        let store = &IncidentStores::of(api).records;
+        self.shared.note(Box::pin(old_journal::import(store, api.engine.has_tenants(), api.now())).await);
+
         let mut ticks = interval_at(Instant::now() + TURN_EVERY, TURN_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turns = FuturesUnordered::new();
@@ -175,9 +179,6 @@ impl Watcher {
 async fn sweep(shared: &Shared, last_spans: &LastSpans) -> Result<BTreeSet<TenantId>, DocumentError> {
     let store = &IncidentStores::of(&shared.api).records;
     let mut unfinished = BTreeSet::new();
-    if let Some(journal) = shared.old_journal().await {
-        unfinished.extend(journal.value().alerted_tenants().cloned());
-    }
 
     for tenant in watch::tenants(&**store.bucket()).await? {
         let is_watched = shared.config.watches(&tenant);

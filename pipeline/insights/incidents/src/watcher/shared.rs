@@ -4,21 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::Url;
-use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard, Semaphore};
+use tokio::sync::Semaphore;
 use tracing::warn;
 use vivace_endpoint::api::Api;
-use vivace_model::{Random, TenantId, UnixNanos, causes};
+use vivace_model::{Random, causes};
 use vivace_runtime::Readiness;
-use vivace_storage::{Document, DocumentError};
+use vivace_storage::DocumentError;
 
 use super::config::IncidentsConfig;
 use super::destination::SendError;
 use super::lease::{Candidate, Recipients};
 use super::metrics::IncidentMetrics;
-use super::old_journal::{self, OldJournal};
 use super::problems::Problems;
 use super::sender::{Explainer, Sender};
-use super::stores::IncidentStores;
 
 /// Interval of turns.
 pub(super) const TURN_EVERY: Duration = Duration::from_secs(30);
@@ -38,12 +36,6 @@ pub(super) struct Shared {
     pub(super) send_problems: Problems,
     pub(super) looks: Semaphore,
     pub(super) exchanges: Semaphore,
-    old_journal: Mutex<SharedJournal>,
-}
-
-struct SharedJournal {
-    document: Document<OldJournal>,
-    next_read: UnixNanos,
 }
 
 impl Shared {
@@ -56,7 +48,6 @@ impl Shared {
         readiness: &Readiness,
     ) -> Result<Self, SendError> {
         let has_tenants = api.engine.has_tenants();
-        let document = Document::new(IncidentStores::of(&api).records.bucket(), old_journal::FOLDER);
         Ok(Self {
             candidate: Candidate {
                 holder: u64::from_le_bytes(Random::from_system().bytes()),
@@ -67,30 +58,10 @@ impl Shared {
             send_problems: Problems::new(readiness.dependency("notifications"), has_tenants),
             looks: Semaphore::new(LOOKS_MAX),
             exchanges: Semaphore::new(EXCHANGES_MAX),
-            old_journal: Mutex::new(SharedJournal { document, next_read: UnixNanos(0) }),
             api,
             config,
             metrics,
         })
-    }
-
-    /// The journal of release 0.5, if the bucket has one. All turns of a tick share one read of it.
-    pub(super) async fn old_journal(&self) -> Option<MappedMutexGuard<'_, Document<OldJournal>>> {
-        let mut journal = self.old_journal.lock().await;
-        if journal.next_read <= self.api.now() {
-            self.note(journal.document.refresh().await);
-            journal.next_read = self.api.now().after(TURN_EVERY / 2);
-        }
-
-        let exists = journal.document.exists();
-        exists.then(|| MutexGuard::map(journal, |journal| &mut journal.document))
-    }
-
-    /// Call it once the tenant's state is stored with the notices of the journal.
-    pub(super) async fn remove_from_old_journal(&self, tenant: &TenantId) {
-        let mut journal = self.old_journal.lock().await;
-        let ((), stored) = journal.document.change(|journal| journal.remove(tenant)).await;
-        self.note(stored);
     }
 
     /// The watch goes on after a failure of the bucket.

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use vivace_api::answers::IncidentAnswer;
-use vivace_detector::{Identity, Incident};
+use vivace_detector::Incident;
 use vivace_model::TenantId;
 
 use super::alerts::Evaluated;
 use super::config::{Format, IncidentsConfig};
 use super::labels;
 use super::notices::{Claim, Confirmed, MINUTE_MS, minute};
-use super::old_journal::OldJournal;
 use super::records::{OpenIncidents, Recent, State, TenantRecords, had_closed};
 use crate::answers::attach;
 use crate::changes::{Round, Stall, StallCause, change_of};
@@ -52,20 +51,14 @@ pub(super) struct Step<'a> {
 
 impl Step<'_> {
     /// The next state, and the messages that may be sent once it is stored.
-    pub(super) fn apply(&self, old_journal: Option<&OldJournal>) -> (State, Vec<Claim>) {
+    pub(super) fn apply(&self) -> (State, Vec<Claim>) {
         let mut state = State::clone(&self.records.state);
         if self.is_compacted {
             state.identities.clear();
         }
 
-        let mut adopted = Vec::new();
-        if let Some(journal) = old_journal {
-            adopted = journal.import(self.tenant, self.has_tenants, &mut state.notices, self.now_ms);
-            state.identities.extend(adopted.iter().map(|identity| (identity.id.clone(), identity.clone())));
-        }
-
         if let Some(round) = self.round() {
-            self.record(round, &adopted, &mut state);
+            self.record(round, &mut state);
         } else if let Some(recent) = self.records.recent() {
             self.notify(&recent.incidents, &mut state);
         }
@@ -160,7 +153,7 @@ impl Step<'_> {
         state.notices.follow_alerts(&alerts, self.now_ms);
     }
 
-    fn record(&self, round: &Round, adopted: &[Identity], state: &mut State) {
+    fn record(&self, round: &Round, state: &mut State) {
         let judged = minute(round.judged.start.as_millis())..minute(round.judged.end.as_millis());
         let earlier = self.records.recent().filter(|_| !self.is_compacted);
         let since = earlier.map_or(judged.start, |earlier| earlier.since.min(judged.start));
@@ -176,7 +169,7 @@ impl Step<'_> {
         let unjudged: Vec<_> = unjudged.cloned().collect();
         incidents.extend(unjudged);
 
-        let kept = self.records.reconcile(&mut incidents, &judged, since, adopted);
+        let kept = self.records.reconcile(&mut incidents, &judged, since);
 
         if round.is_rewound {
             state.watched_since_ms = self.now_ms;

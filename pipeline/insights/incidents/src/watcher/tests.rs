@@ -7,16 +7,19 @@ use std::time::Duration;
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use vivace_api::answers::{Action, IncidentAnswer};
 use vivace_detector::{Ending, Incident, Minute, Part, SeriesKey, Service, Signal, Symptom, Worsening};
+use vivace_memory::Governor;
 use vivace_model::{TenantId, UnixNanos};
-use vivace_storage::Document;
 
 use super::alerts::Evaluated;
+use super::answer_store::AnswerStore;
 use super::config::{Format, IncidentsConfig};
 use super::message::Status;
 use super::notices::{Notice, millis, minute};
-use super::old_journal::{self, OldJournal};
+use super::old_journal;
+use super::record_store::RecordStore;
 use super::records::TenantRecords;
 use super::step::{Look, Step};
 use crate::changes::{Progress, Round, StallCause};
@@ -85,7 +88,6 @@ fn mute(since: Minute, until: Minute) -> IncidentAnswer {
 struct Tenant {
     config: IncidentsConfig,
     records: TenantRecords,
-    old_journal: Option<OldJournal>,
     answers: Vec<IncidentAnswer>,
     is_compacted: bool,
     is_back_filled: bool,
@@ -119,10 +121,7 @@ impl Tenant {
             answers: &self.answers,
             now_ms: time(now).as_millis(),
         };
-        let (mut state, claims) = step.apply(self.old_journal.as_ref());
-        if let Some(journal) = &mut self.old_journal {
-            journal.remove(&TenantId::default());
-        }
+        let (mut state, claims) = step.apply();
 
         let mut tried = Vec::new();
         for claim in claims {
@@ -371,28 +370,65 @@ fn messages_that_are_never_taken_hold_up_no_others() {
     assert_eq!(tenant.round(4, &incidents)[..2], ["0-g Open", "0-a Open"]);
 }
 
+/// The data folder that a release has left, and the records in it.
+fn golden(commit: &str) -> (TempDir, RecordStore) {
+    let data = tempfile::tempdir().unwrap();
+    let archive = format!("{}/../../../apps/vivace/tests/golden/{commit}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(data.path()).status().unwrap().success());
+
+    let bucket: Arc<dyn ObjectStore> =
+        Arc::new(LocalFileSystem::new_with_prefix(data.path().join("store")).unwrap());
+    let answers = Arc::new(AnswerStore::new(Arc::clone(&bucket)));
+    (data, RecordStore::new(bucket, answers, Governor::unlimited()))
+}
+
+async fn stored_records(store: &RecordStore) -> TenantRecords {
+    let mut documents = store.unshared(&TenantId::default());
+    documents.refresh_by_listing().await.unwrap();
+    assert_eq!([documents.state.damage(), documents.snapshot.damage()], [None, None]);
+    documents.records()
+}
+
+#[tokio::test]
+async fn the_records_of_release_0_6_tell_what_was_known_before_the_upgrade() {
+    let (_data, store) = golden("e88d55d2");
+    let records = stored_records(&store).await;
+
+    let progress = json!(records.progress().unwrap().resumed(records.incidents(), time(0)));
+    assert_eq!(progress["upgrade"]["checkpoint"], 29_984_817);
+    assert_eq!(progress["upgrade"]["known"][0]["identity"]["id"], "20270104-1903-33cc39");
+}
+
+#[tokio::test]
+async fn a_damaged_journal_stays_and_its_last_sound_version_is_imported_once() {
+    let (data, store) = golden("ac80255b");
+    let damaged = data.path().join("store/incidents/00000000000000000003.json");
+    std::fs::write(&damaged, "{").unwrap();
+
+    for _ in 0..2 {
+        old_journal::import(&store, false, time(0)).await.unwrap();
+        assert_eq!(stored_records(&store).await.state.notices.0.len(), 1);
+        assert!(damaged.exists());
+    }
+}
+
 #[tokio::test]
 async fn an_incident_that_release_0_5_has_sent_is_not_sent_again_and_ends_under_its_id() {
-    let data = tempfile::tempdir().unwrap();
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../apps/vivace/tests/golden/ac80255b.tar.gz");
-    assert!(Command::new("tar").args(["-xzf", archive, "-C"]).arg(data.path()).status().unwrap().success());
-    let message = std::fs::read(data.path().join("incident.json")).unwrap();
-    let message: Value = serde_json::from_slice(&message).unwrap();
-    let id = message["id"].as_str().unwrap();
-
-    let store: Arc<dyn ObjectStore> =
-        Arc::new(LocalFileSystem::new_with_prefix(data.path().join("store")).unwrap());
-    let mut journal = Document::<OldJournal>::new(&store, old_journal::FOLDER);
-    journal.refresh().await.unwrap();
-    let mut tenant = Tenant { old_journal: Some(OldJournal::clone(journal.value())), ..Tenant::default() };
-    let old_record = json!(tenant.old_journal)["incidents"][0].take();
+    let (data, store) = golden("ac80255b");
+    let journal = data.path().join("store/incidents");
+    let newest = std::fs::read(journal.join("00000000000000000002.json")).unwrap();
+    let old_record = serde_json::from_slice::<Value>(&newest).unwrap()["incidents"][0].take();
+    let id = old_record["id"].as_str().unwrap();
     let since = minute(old_record["since_ms"].as_u64().unwrap()) - BEGIN;
+
+    old_journal::import(&store, false, time(since + 14)).await.unwrap();
+    assert_eq!(std::fs::read_dir(journal).unwrap().count(), 0);
+    let mut tenant = Tenant { records: stored_records(&store).await, ..Tenant::default() };
 
     let checkout = open("checkout", Signal::Errors, since + 1);
     assert_eq!(tenant.round(since + 15, std::slice::from_ref(&checkout)), NONE);
     assert_eq!(tenant.ids(), [id]);
     assert!(!tenant.notices()[0].labels.contains_key("instance"), "the alert keeps its labels");
-    assert_eq!(json!(tenant.old_journal)["incidents"], json!([]));
 
     let later = [ended(checkout, since + 20), errors(since + 22)];
     assert_eq!(tenant.round(since + 25, &later), [format!("{id} Ended"), format!("{} Open", later[1].id)]);

@@ -160,6 +160,42 @@ async fn a_failing_query_and_missing_data_are_told() {
     assert_eq!(health(&mut dead).await, "noData");
 }
 
+/// Queriers are unavailable like this while those of another protocol version are being replaced.
+#[tokio::test]
+async fn nothing_ends_while_no_querier_is_available_and_that_time_is_judged_afterwards() {
+    let course: Course<'_> = &[(1.0..9.0, Trouble::DatabaseDown)];
+    let fake = Some(Scripted::new(|_| Err(tonic::Status::unavailable("another protocol version"))) as _);
+    let options = Options { fake, ..Options::default() };
+    let mut mixed = Installation::with(options, spans_of(course), NOW.0 - WATCHED * MINUTE).await;
+    let healthy = before(course).await;
+    apply(&mixed.caller, FILE).await;
+    apply(&healthy.caller, FILE).await;
+    mixed.store = Arc::clone(&healthy.store);
+
+    healthy.watch(&mut [healthy.watcher()], 7).await;
+    let mut opened = healthy.messages();
+    opened.sort_by_key(|message| message["kind"].to_string());
+    assert_eq!(texts(&opened, "kind"), ["alert", "errors"]);
+
+    mixed.watch(&mut [], 7).await;
+    let mut watchers = [mixed.watcher()];
+    for _ in 0..4 {
+        mixed.round(&mut watchers, Duration::from_mins(5)).await;
+    }
+    let mut meanwhile = mixed.messages();
+    meanwhile.sort_by_key(|message| message["kind"].to_string());
+    assert_eq!(texts(&meanwhile, "kind"), ["blindAlert", "unwatched"]);
+    assert_eq!(texts(&meanwhile, "state"), ["open", "open"]);
+
+    healthy.watch(&mut [], 20).await;
+    healthy.watch(&mut [healthy.watcher()], 3).await;
+    for opening in opened {
+        let mut own = healthy.messages();
+        own.retain(|message| message["id"] == opening["id"]);
+        assert_eq!(texts(&own, "state"), ONCE, "{opening}");
+    }
+}
+
 #[tokio::test]
 async fn the_incident_of_a_deleted_alert_is_not_called_recovered() {
     let installation = before(MILD).await;

@@ -13,7 +13,7 @@ use vivace_storage::{Document, watch};
 use super::*;
 use crate::watcher::answer_store::AnswerStore;
 
-/// The minutes before the end of the data at which the earlier release begins to watch, and at which it is replaced.
+/// The minutes before the end of the data at which the watch begins, and at which the roles change.
 const START: u64 = 60;
 const UPGRADE: u64 = 25;
 const NEVER: Range<u64> = 0..0;
@@ -40,7 +40,7 @@ fn service(
     of_service(name, (1..HISTORY * 10).map(request).collect())
 }
 
-async fn earlier_release(spans: Vec<ResourceSpans>) -> Installation {
+async fn with_old_roles(spans: Vec<ResourceSpans>) -> Installation {
     Installation::new(spans, NOW.0 - START * MINUTE).await
 }
 
@@ -51,15 +51,13 @@ async fn watch_seldom(installation: &Installation, minutes: u64) {
     }
 }
 
-/// Release 0.6 does not name the format of its counts, and has its checkpoints in another field.
+/// The format in the stored progress stands for the roles.
 async fn upgrade(earlier: &Installation, options: Options, spans: Vec<ResourceSpans>) -> Installation {
     let mut records =
         Document::<Json>::new(&earlier.store, &watch::folder(TenantId::DEFAULT, watch::RECORDS));
     records.reload().await.unwrap();
     let mut snapshot = Json::clone(records.value());
-    let progress = snapshot["details"]["progress"].as_object_mut().unwrap();
-    progress.remove("format").unwrap();
-    progress["checkpoints"] = progress.remove("detector").unwrap();
+    snapshot["details"]["progress"]["format"] = json!("counts/0");
     records.replace(snapshot).await.unwrap();
 
     let mut upgraded = Installation::with(options, spans, NOW.0 - (UPGRADE - 2) * MINUTE).await;
@@ -94,7 +92,7 @@ async fn only_what_happens_after_the_upgrade_is_sent() {
             service("mail", operation, 0..10, NEVER),
         ]
     };
-    let earlier = earlier_release(spans("http get /x", NEVER)).await;
+    let earlier = with_old_roles(spans("http get /x", NEVER)).await;
     watch_seldom(&earlier, 5).await;
     let mut sent = earlier.messages();
     sent.sort_by_key(|message| message["service"].to_string());
@@ -123,7 +121,7 @@ async fn only_what_happens_after_the_upgrade_is_sent() {
 
 #[tokio::test]
 async fn an_incident_that_was_not_sent_says_so_and_is_sent_when_it_grows() {
-    let earlier = earlier_release(vec![service("billing", "http get /x", NEVER, NEVER)]).await;
+    let earlier = with_old_roles(vec![service("billing", "http get /x", NEVER, NEVER)]).await;
     watch_seldom(&earlier, START - UPGRADE).await;
 
     let mut billing = service("billing", "GET /x", 0..70, NEVER);
@@ -145,7 +143,7 @@ async fn an_incident_that_was_not_sent_says_so_and_is_sent_when_it_grows() {
 #[tokio::test]
 async fn a_muted_incident_is_sent_when_its_mute_expires() {
     let spans = |operation| vec![service("orders", operation, 0..70, NEVER)];
-    let earlier = earlier_release(spans("POST /mcp")).await;
+    let earlier = with_old_roles(spans("POST /mcp")).await;
     let scope = AnswerScope { service: Some("orders".into()), ..AnswerScope::default() };
     let until_ms = Some((NOW.0 - 18 * MINUTE) / MILLISECOND);
     answer(
@@ -200,7 +198,7 @@ impl Querier for Recounting {
 #[tokio::test]
 async fn an_outage_is_sent_during_the_recount_and_a_slowdown_after_it() {
     let spans = || vec![service("orders", "GET /x", 0..21, NEVER), service("search", "GET /x", NEVER, 0..22)];
-    let earlier = earlier_release(spans()).await;
+    let earlier = with_old_roles(spans()).await;
     watch_seldom(&earlier, START - UPGRADE).await;
 
     let querier = Arc::new(Recounting::default());
