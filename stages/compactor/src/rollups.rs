@@ -13,10 +13,10 @@ use std::time::Duration;
 use futures::future::{join, try_join};
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
-use vivace_digest::DigestError;
+use vivace_digest::{DigestError, DigestFolder};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{Partition, Random, TenantId, UnixNanos, causes};
-use vivace_rollups::{Dependencies, OldRollupFolder, Policy, Progress, RollupFolder, Updater};
+use vivace_rollups::{Dependencies, Policy, Progress, RollupFolder, Updater};
 use vivace_runtime::caught;
 
 use self::jobs::JobQueue;
@@ -30,7 +30,7 @@ const ROUND_MIN: Duration = Duration::from_millis(100);
 const ROUND_MAX: Duration = Duration::from_secs(30);
 /// An early round waits for this time, so that partitions that were assigned together are counted together.
 const HURRY_DELAY: Duration = Duration::from_secs(1);
-/// Interval of looking for the folders of tenants that have no blocks, and for those of release 0.6.
+/// Interval of looking for the folders of tenants that have no blocks, and for obsolete folders.
 const LIST_EVERY: Duration = Duration::from_hours(6);
 /// Blocks of several partitions expire one after the other. So windows are not recounted during the last eighth of
 /// their retention, or for this time if that is shorter.
@@ -123,11 +123,8 @@ impl Turn {
 
     /// Whether the tenant has neither blocks nor files that wait for their deletion.
     fn is_over(&self) -> bool {
-        let has_work = self.pause.is_some()
-            || self.has_jobs
-            || self.progress.has_more
-            || self.progress.is_waiting
-            || self.progress.has_old_folder;
+        let has_work =
+            self.pause.is_some() || self.has_jobs || self.progress.has_more || self.progress.is_waiting;
         self.blocks == Fingerprint::default() && self.blocks == self.blocks_at_update && !has_work
     }
 }
@@ -282,7 +279,7 @@ impl RollupWork<'_> {
         }
     }
 
-    /// Gives a turn to each tenant that has files, also if its blocks are gone.
+    /// Gives a turn to each tenant that has files, also if its blocks are gone, and deletes obsolete folders.
     async fn list_tenants(&mut self) {
         let now = self.shared.dependencies.clock.now();
         if now < self.next_listing {
@@ -291,13 +288,11 @@ impl RollupWork<'_> {
 
         let store = &self.shared.dependencies.store;
         let topic = &self.shared.topics.spans;
-        match try_join(RollupFolder::tenants(store, topic), OldRollupFolder::tenants(store, topic)).await {
-            Ok((tenants, with_old_folder)) => {
+        let deletion = DigestFolder::delete_obsolete(&**store, topic, RollupFolder::NAME);
+        match try_join(RollupFolder::tenants(store, topic), deletion).await {
+            Ok((tenants, ())) => {
                 for tenant in tenants {
                     self.tenants.entry(tenant).or_default();
-                }
-                for tenant in with_old_folder {
-                    self.tenants.entry(tenant).or_default().progress.has_old_folder = true;
                 }
                 self.next_listing = now.after(LIST_EVERY);
             }

@@ -3,7 +3,7 @@
 use vivace_digest::{DigestError, DigestFolder};
 use vivace_ledger::PartitionState;
 use vivace_model::{Partition, TenantId};
-use vivace_rollups::{OldRollupFolder, RollupFolder};
+use vivace_rollups::RollupFolder;
 
 use crate::Bucket;
 
@@ -13,7 +13,7 @@ async fn folders(bucket: &Bucket, partition: Partition) -> Result<Vec<DigestFold
     Ok(tenants.iter().map(|tenant| DigestFolder::new(store, topic, partition, tenant)).collect())
 }
 
-/// Deletes every digest of a block that is not live. That includes those which an interrupted command has left.
+/// Deletes every obsolete digest, and those of blocks that are not live, also if an interrupted command has left them.
 pub(crate) async fn delete_stale(bucket: &Bucket, state: &PartitionState) -> Result<(), DigestError> {
     for folder in folders(bucket, state.partition()).await? {
         folder.purge(|block| state.live().contains(block)).await?;
@@ -22,7 +22,7 @@ pub(crate) async fn delete_stale(bucket: &Bucket, state: &PartitionState) -> Res
 }
 
 /// Deletes the rollup files that may have removed spans: of the tenants that `is_affected` selects, and of those with
-/// an earlier redaction, which may have been interrupted.
+/// an earlier redaction, which may have been interrupted. Nothing says what obsolete folders have, so they go, too.
 pub(crate) async fn delete_stale_counts(
     bucket: &Bucket,
     states: &[PartitionState],
@@ -37,12 +37,7 @@ pub(crate) async fn delete_stale_counts(
             RollupFolder::new(store, topic, &tenant).purge(states, clock.now()).await?;
         }
     }
-    for tenant in OldRollupFolder::tenants(store, topic).await? {
-        if may_have_removed(&tenant) {
-            OldRollupFolder::new(store, topic, &tenant).delete().await?;
-        }
-    }
-    Ok(())
+    DigestFolder::delete_obsolete(&**store, topic, RollupFolder::NAME).await
 }
 
 /// Finds missing digests, and if `deep` damaged ones.

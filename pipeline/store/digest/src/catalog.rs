@@ -18,8 +18,7 @@ const ZSTD_LEVEL: i32 = 1;
 /// The digests of a tenant and partition. It may be out of date: only the ledger says which blocks are live.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestCatalog {
-    /// The digests that queries may use, the oldest first. An [outdated](DigestMeta::is_outdated) one shares its blocks
-    /// with those that are to replace it.
+    /// The digests that queries may use, the oldest first.
     pub digests: Vec<Arc<DigestMeta>>,
     /// The digests that were replaced. Their files stay for queries with an older catalog.
     pub retired: Vec<RetiredDigest>,

@@ -69,6 +69,33 @@ impl DigestFolder {
         Ok(folders.iter().filter_map(tenant_of_folder).collect())
     }
 
+    /// Deletes the digests and catalogs in every folder of a topic but those of partitions and `rollups_folder`.
+    /// Nothing else expires or redacts them, and they have the text of spans.
+    pub async fn delete_obsolete(
+        store: &dyn ObjectStore,
+        topic: &str,
+        rollups_folder: &str,
+    ) -> Result<(), DigestError> {
+        let path = topic_folder(topic);
+        let listed = store.list_with_delimiter(Some(&path)).await;
+        let folders = listed.map_err(|error| DigestError::store(&path, error))?.common_prefixes;
+
+        for folder in folders {
+            if folder.filename().is_none_or(|name| name == rollups_folder || name.parse::<u32>().is_ok()) {
+                continue;
+            }
+
+            let listed = store.list(Some(&folder)).try_collect::<Vec<_>>().await;
+            for file in listed.map_err(|error| DigestError::store(&folder, error))? {
+                let path = file.location;
+                if id_of_file(&path).is_some() || path.filename() == Some(CATALOG_FILE) {
+                    store.delete(&path).await.map_err(|error| DigestError::store(&path, error))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// The path of a digest.
     #[must_use]
     pub fn path(&self, id: DigestId) -> Path {
@@ -161,8 +188,8 @@ impl DigestFolder {
         self.delete_file(&self.path(id)).await
     }
 
-    /// Deletes every digest, unless the catalog lists it and `keep` holds for all its blocks. Returns how many it
-    /// deleted. A damaged catalog lists nothing.
+    /// Deletes every digest, unless the catalog lists it, it is not obsolete, and `keep` holds for all its blocks.
+    /// Returns how many it deleted. A damaged catalog lists nothing.
     pub async fn purge(&self, keep: impl Fn(BlockId) -> bool) -> Result<usize, DigestError> {
         let mut to_delete = self.files().await?;
         let old_catalog = match self.catalog().await {
@@ -172,7 +199,7 @@ impl DigestFolder {
         };
 
         let mut kept = old_catalog.clone().unwrap_or_default().digests;
-        kept.retain(|digest| digest.blocks.iter().all(|block| keep(*block)));
+        kept.retain(|digest| !digest.is_obsolete() && digest.blocks.iter().all(|block| keep(*block)));
         to_delete.retain(|id| kept.iter().all(|digest| digest.id != *id));
 
         // The catalog is saved first, so that it never lists a deleted file.
@@ -191,8 +218,12 @@ impl DigestFolder {
     }
 }
 
+fn topic_folder(topic: &str) -> Path {
+    Path::from_iter(["digests", topic])
+}
+
 fn partition_folder(topic: &str, partition: impl Display) -> Path {
-    Path::from_iter(["digests", topic, &partition.to_string()])
+    topic_folder(topic).join(partition.to_string())
 }
 
 /// None if the folder is not that of a tenant.

@@ -10,10 +10,6 @@ use vivace_model::BlockId;
 
 use crate::SectionKind;
 
-/// The rollups of 0.4 and 0.5. They must not make a digest stale: 0.5 rebuilds digests that lack them, so the two
-/// versions would undo each other's work.
-const IGNORED_FORMATS: [&str; 2] = ["rollups/1", "rollups/3"];
-
 /// Digests have the same kind of id as blocks.
 pub type DigestId = BlockId;
 
@@ -28,7 +24,7 @@ pub struct DigestMeta {
     pub bytes: u64,
     /// XXH3 of the whole file.
     pub(crate) checksum: u64,
-    /// The sections by their [`SectionKind::format`]. A newer release may have written formats that are unknown here.
+    /// The sections by their [`SectionKind::format`].
     pub(crate) sections: BTreeMap<String, SectionMeta>,
 }
 
@@ -49,24 +45,20 @@ impl DigestMeta {
         self.header(kind).is_some()
     }
 
-    /// Whether this version reads or ignores each of its sections.
-    #[must_use]
-    pub fn has_known_formats(&self) -> bool {
-        let formats = SectionKind::OF_BLOCKS.map(SectionKind::format);
-        self.sections.keys().all(|own| formats.iter().chain(&IGNORED_FORMATS).any(|format| format == own))
-    }
-
-    /// Whether it has all sections that this version makes of blocks.
+    /// Whether it has all sections that are made of blocks.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         SectionKind::OF_BLOCKS.into_iter().all(|kind| self.has(kind))
     }
 
-    /// Whether an earlier version made it with all its sections, which are fewer than this version makes. A digest that
-    /// has only indexes was not meant to be complete.
+    /// Whether its sections differ from those of any digest that is made: all of them, or only the indexes.
     #[must_use]
-    pub fn is_outdated(&self) -> bool {
-        self.has(SectionKind::Names) && !self.is_complete()
+    pub fn is_obsolete(&self) -> bool {
+        !self.has_exactly(&SectionKind::OF_BLOCKS) && !self.has_exactly(&SectionKind::INDEXES)
+    }
+
+    fn has_exactly(&self, kinds: &[SectionKind]) -> bool {
+        self.sections.len() == kinds.len() && kinds.iter().all(|kind| self.has(*kind))
     }
 
     /// The header of a section; none if the digest lacks the section.

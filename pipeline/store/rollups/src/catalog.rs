@@ -18,14 +18,13 @@ use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{Partition, TenantId, UnixNanos};
 
 pub(crate) use self::change::{Advance, Change, Recount};
-pub(crate) use self::stored::{Bases, DAY_MAGIC, Day, Head, decode};
+pub(crate) use self::stored::{Bases, DAY_MAGIC, Day, Head};
 use crate::file::FileMeta;
 use crate::sources::{Source, Sources};
 use crate::windows::{WINDOW, Window, WindowSums, Windows};
 
 /// The rollups of a tenant. It may be out of date: [`Coverage`](crate::Coverage) compares it with the ledger.
-// Release 0.6 stores it whole, which `Deserialize` reads.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RollupCatalog {
     pub(crate) attributes: Vec<String>,
     /// Earlier days are not counted.
@@ -38,7 +37,6 @@ pub struct RollupCatalog {
     /// By day.
     pub(crate) summaries: BTreeMap<u32, Summary>,
     /// By day.
-    #[serde(default)]
     pub(crate) day_files: BTreeMap<u32, DayFile>,
     pub(crate) lagging: BTreeMap<Window, Lag>,
     /// The windows in which a counted span lacks its parent.

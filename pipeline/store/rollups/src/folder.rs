@@ -1,5 +1,5 @@
 //! The files of a tenant's rollups. They are named like digests, so bucket policies, caches, backups and the disk limit
-//! treat them alike, also in earlier releases.
+//! treat them alike.
 //!
 //! ```text
 //! digests/<topic>/counts-3/tenant=<tenant>/<id>.digest        a rollup file or a day of the catalog; never changed
@@ -41,7 +41,7 @@ pub(crate) struct StoredCatalog {
     /// Empty if there is none, or it is damaged.
     pub(crate) catalog: Arc<RollupCatalog>,
     pub(crate) damage: Option<DigestError>,
-    /// The day files of this version and of earlier ones.
+    /// The day files of this version of the catalog, and of earlier ones.
     pub(crate) bases: Bases,
     head: Option<Bytes>,
 }

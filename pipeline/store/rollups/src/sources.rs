@@ -1,5 +1,5 @@
 //! The blocks of one partition that the rollups cover, and how they differ from its live blocks.
-//! Guarantee: the comparison needs only a state of the ledger, so it also finds what an earlier release has changed.
+//! Guarantee: the comparison needs only a state of the ledger, so it also finds what any other process has changed.
 
 mod by_day;
 
@@ -23,7 +23,7 @@ pub(crate) struct Sources {
     /// Only spans that start earlier are counted.
     pub(crate) watermark: UnixNanos,
     /// They are stored with their days.
-    #[serde(default, skip_serializing)]
+    #[serde(skip)]
     pub(crate) blocks: SourcesByDay,
 }
 

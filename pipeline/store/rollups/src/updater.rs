@@ -33,7 +33,6 @@ use self::ledgers::Ledgers;
 use crate::catalog::{Change, RollupCatalog};
 use crate::file::FileMeta;
 use crate::folder::{DayCache, RollupFolder, StoredCatalog};
-use crate::old_folder::OldRollupFolder;
 use crate::sources::{Position, Sources, positions_of};
 use crate::windows::Windows;
 
@@ -117,8 +116,6 @@ pub struct Progress {
     pub has_more: bool,
     /// Whether work becomes due soon, even if no block changes.
     pub is_waiting: bool,
-    /// Whether release 0.6 has left counts of the tenant. The caller sets it, and updates delete them.
-    pub has_old_folder: bool,
     /// Whether the last update has deferred a job that is due.
     pub has_jobs: bool,
     ends: BTreeMap<Partition, Position>,
@@ -322,7 +319,6 @@ impl Update<'_> {
 
         // Counting goes on in a bucket that refuses to delete, and deleting in one that is full.
         let deleted = self.delete_retired().await;
-        let expired = self.expire_old_folder().boxed().await;
         self.advance().boxed().await?;
         self.store_days().boxed().await?;
         let checked = self.check().boxed().await;
@@ -331,7 +327,7 @@ impl Update<'_> {
         } else {
             self.run_jobs(is_expiring).boxed().await?;
         }
-        deleted.and(expired).and(checked)?;
+        deleted.and(checked)?;
 
         self.delete_retired().await?;
         if !self.deleted.is_empty() || self.stored.damage.is_some() {
@@ -367,27 +363,6 @@ impl Update<'_> {
 
     fn owns_first_partition(&self) -> bool {
         self.stored.catalog.partitions.keys().next().is_some_and(|first| self.owned.contains(first))
-    }
-
-    async fn expire_old_folder(&mut self) -> Result<(), DigestError> {
-        if !self.progress.has_old_folder {
-            return Ok(());
-        }
-        let folder = OldRollupFolder::new(&self.dependencies.store, self.ledgers.topic(), self.tenant);
-
-        if self.policy.room.is_tight() {
-            folder.delete().await?;
-            self.progress.has_old_folder = false;
-            return Ok(());
-        }
-
-        let mut states = Vec::new();
-        for partition in self.owned {
-            states.push(self.ledgers.at_least(*partition, 0).await?);
-        }
-        self.progress.has_old_folder = folder.expire(&states, self.now()).await?;
-        self.progress.is_waiting |= self.progress.has_old_folder;
-        Ok(())
     }
 
     /// Applies a change to the stored catalog. Its files are deleted if it no longer applies.

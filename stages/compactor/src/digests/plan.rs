@@ -1,5 +1,5 @@
 //! Plans the digests of a tenant in a partition.
-//! Owns: which blocks get a digest, which digests are joined, and when one of an earlier version is no longer needed.
+//! Owns: which blocks get a digest, and which digests are joined.
 //! Pure functions of blocks, a catalog and a time.
 //! Does not own: running the jobs.
 
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_digest::{DigestCatalog, DigestId, DigestMeta};
+use vivace_digest::{DigestCatalog, DigestMeta};
 use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos};
 
@@ -51,16 +51,6 @@ impl DigestJob {
                 blocks.iter().map(|block| block.bytes / BLOCK_BYTES_PER_DIGEST_BYTE).sum()
             }
             Self::Join(digests) => digests.iter().map(|digest| digest.bytes).sum(),
-        }
-    }
-
-    /// Whether it only makes a new digest for blocks that are among the [`outdated_blocks`].
-    pub(super) fn is_rebuild(&self, outdated: &HashSet<BlockId>) -> bool {
-        match self {
-            Self::Build(blocks) | Self::Index(blocks) => {
-                blocks.iter().all(|block| outdated.contains(&block.id))
-            }
-            Self::Join(_) => false,
         }
     }
 }
@@ -134,7 +124,7 @@ fn is_day_expiring(block: &BlockMeta, now: UnixNanos, retention: &Retention) -> 
 
 /// The jobs that can run now, newest day first. All blocks of the catalog are live.
 pub(super) fn plan(candidates: &[Candidate], catalog: &DigestCatalog) -> Vec<DigestJob> {
-    let digested = digested_blocks(catalog);
+    let digested: HashSet<_> = catalog.digests.iter().flat_map(|digest| &digest.blocks).copied().collect();
 
     let mut days: BTreeMap<&str, Vec<&Candidate>> = BTreeMap::new();
     for candidate in candidates.iter().filter(|candidate| candidate.stability != Stability::Busy) {
@@ -155,32 +145,6 @@ pub(super) fn plan(candidates: &[Candidate], catalog: &DigestCatalog) -> Vec<Dig
         }
     }
     jobs
-}
-
-/// The outdated digests whose blocks all have a current one. Until then they stay, because queries would have to scan.
-pub(super) fn superseded(catalog: &DigestCatalog) -> Vec<DigestId> {
-    // This runs after each job, and only an upgrade leaves outdated digests.
-    if !catalog.digests.iter().any(|digest| digest.is_outdated()) {
-        return Vec::new();
-    }
-
-    let digested = digested_blocks(catalog);
-    let is_rebuilt = |digest: &DigestMeta| digest.blocks.iter().all(|id| digested.contains(id));
-
-    let superseded = catalog.digests.iter().filter(|digest| digest.is_outdated() && is_rebuilt(digest));
-    superseded.map(|digest| digest.id).collect()
-}
-
-/// The blocks that have a digest of an earlier version.
-pub(super) fn outdated_blocks(catalog: &DigestCatalog) -> HashSet<BlockId> {
-    let outdated = catalog.digests.iter().filter(|digest| digest.is_outdated());
-    outdated.flat_map(|digest| &digest.blocks).copied().collect()
-}
-
-/// The blocks that have a current digest.
-fn digested_blocks(catalog: &DigestCatalog) -> HashSet<BlockId> {
-    let current = catalog.digests.iter().filter(|digest| !digest.is_outdated());
-    current.flat_map(|digest| &digest.blocks).copied().collect()
 }
 
 /// Divides blocks among builds. Neighbours share one, unless one of them is temporary.

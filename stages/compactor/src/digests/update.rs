@@ -13,7 +13,7 @@ use vivace_ledger::PartitionState;
 use vivace_model::{BlockId, UnixNanos, causes};
 use vivace_runtime::caught;
 
-use super::plan::{Candidate, DigestJob, outdated_blocks, plan, superseded};
+use super::plan::{Candidate, DigestJob, plan};
 use super::{check, job};
 use crate::shared::Shared;
 
@@ -75,7 +75,8 @@ impl<'a> Update<'a> {
 
     /// Runs some of the jobs that are due.
     pub(super) async fn run(mut self, candidates: Vec<Candidate>) -> Result<(), DigestError> {
-        let stale: Vec<_> = self.catalog.digests.iter().filter(|it| self.is_stale(it)).cloned().collect();
+        let stale: Vec<_> =
+            self.catalog.digests.iter().filter(|digest| self.is_stale(digest)).cloned().collect();
         self.replace(&stale.iter().map(|digest| digest.id).collect::<Vec<_>>(), None);
         // Each step is tried even if another fails.
         let deleted = self.delete_retired().await;
@@ -97,7 +98,7 @@ impl<'a> Update<'a> {
 
     fn is_stale(&self, digest: &DigestMeta) -> bool {
         let are_live = digest.blocks.iter().all(|id| self.state.live().contains(*id));
-        !are_live || !digest.has_known_formats()
+        !are_live || digest.is_obsolete()
     }
 
     async fn delete_retired(&mut self) -> Result<(), DigestError> {
@@ -122,17 +123,13 @@ impl<'a> Update<'a> {
         mut candidates: Vec<Candidate>,
         stale: &[Arc<DigestMeta>],
     ) -> Result<(), DigestError> {
-        // Jobs make no outdated digests, and a block that they have rebuilt gets no further job.
-        let outdated = outdated_blocks(&self.catalog);
-
         for _ in 0..JOBS_MAX {
             candidates.retain(|candidate| !self.progress.failed_blocks.contains(&candidate.block.id));
             let mut jobs = plan(&candidates, &self.catalog);
             jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
             self.progress.backlog = jobs.len();
 
-            // Rebuilds come last, because an outdated digest still answers.
-            let Some(job) = jobs.iter().min_by_key(|job| job.is_rebuild(&outdated)) else { break };
+            let Some(job) = jobs.first() else { break };
             if !self.run_job(job, stale).await? {
                 self.progress.backlog = 0;
                 break;
@@ -160,10 +157,7 @@ impl<'a> Update<'a> {
 
         let made = caught(job::run(self.shared, &self.folder, job, stale).boxed()).await;
         match made.unwrap_or_else(|panicked| Err(DigestError::build(panicked))) {
-            Ok(digest) if self.confirm(&digest).await? => {
-                self.replace(&inputs, Some(digest));
-                self.replace(&superseded(&self.catalog), None);
-            }
+            Ok(digest) if self.confirm(&digest).await? => self.replace(&inputs, Some(digest)),
             Ok(_) => return Ok(false),
             Err(error) => self.handle(error, &blocks)?,
         }

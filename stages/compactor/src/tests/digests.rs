@@ -70,12 +70,11 @@ impl Fixture {
         self.store.inner().list(Some(&format!("digests/{TOPIC}/0").into())).count().await
     }
 
-    /// Gives all blocks one digest that lacks a section, as an earlier version would have.
-    async fn add_outdated_digest(&self) -> DigestId {
+    /// Gives all blocks one digest with these sections.
+    async fn add_digest(&self, kinds: &[SectionKind]) -> DigestId {
         let blocks: Vec<_> = self.state().await.blocks(&self.tenant, None).collect();
         let reader = BlockReader::new(Arc::clone(self.store.inner()), Default::default(), Default::default());
-        let kinds = [SectionKind::TraceIds, SectionKind::Values, SectionKind::Names];
-        let digest = Box::pin(build(&self.folder(), &reader, blocks[0].id, &blocks, &kinds)).await.unwrap();
+        let digest = Box::pin(build(&self.folder(), &reader, blocks[0].id, &blocks, kinds)).await.unwrap();
 
         let catalog = DigestCatalog { digests: vec![Arc::new(digest)], ..DigestCatalog::default() };
         self.folder().save(&catalog).await.unwrap();
@@ -261,42 +260,39 @@ fn a_damaged_block_does_not_cost_its_neighbours_their_digest() {
 }
 
 #[test]
-fn a_digest_of_an_earlier_version_stays_until_all_its_blocks_have_a_new_one() {
+fn a_digest_that_lacks_a_section_is_made_again() {
     paused(async {
         let mut fixture = Fixture::with_final_blocks(10, 3).await;
-        let outdated = fixture.add_outdated_digest().await;
-
-        // One block cannot be read for now.
-        let path = fixture.live_files().await[1].clone();
-        let intact = fixture.store.inner().get(&path).await.unwrap().bytes().await.unwrap();
-        fixture.store.inner().put(&path, "damaged".into()).await.unwrap();
-
-        fixture.start("a");
-        sleep(MINUTE).await;
-        let digests = fixture.digests().await;
-        assert_eq!((digests.len(), digests[0].id, digests[1].blocks.len()), (2, outdated, 2));
-
-        fixture.store.inner().put(&path, intact.into()).await.unwrap();
-        sleep(8 * HOUR).await;
-        assert_eq!(fixture.complete_digests().await, 1);
-        assert!(!fixture.folder().files().await.unwrap().contains(&outdated));
-    });
-}
-
-#[test]
-fn the_digests_of_calls_of_an_earlier_version_are_deleted() {
-    paused(async {
-        let mut fixture = Fixture::with_final_blocks(11, 3).await;
-        let id = fixture.add_outdated_digest().await;
-
-        let mut catalog = serde_json::to_value(fixture.folder().catalog().await.unwrap()).unwrap();
-        let sections = &mut catalog["digests"][0]["sections"];
-        *sections = serde_json::json!({ "calls/3": sections["names/1"] });
-        fixture.folder().save(&serde_json::from_value(catalog).unwrap()).await.unwrap();
+        let id = fixture.add_digest(&[SectionKind::TraceIds]).await;
 
         fixture.start("a");
         sleep(fixture.config.grace + 3 * MINUTE).await;
         assert_eq!(fixture.complete_digests().await, 1);
         assert!(!fixture.folder().files().await.unwrap().contains(&id));
+    });
+}
+
+#[test]
+fn a_digest_with_an_unknown_section_and_an_obsolete_folder_leave_nothing() {
+    paused(async {
+        let mut fixture = Fixture::with_final_blocks(11, 3).await;
+        let id = fixture.add_digest(&SectionKind::OF_BLOCKS).await;
+
+        let mut catalog = serde_json::to_value(fixture.folder().catalog().await.unwrap()).unwrap();
+        let sections = &mut catalog["digests"][0]["sections"];
+        sections["rollups/3"] = sections["names/1"].clone();
+        fixture.folder().save(&serde_json::from_value(catalog).unwrap()).await.unwrap();
+
+        let store = Arc::clone(fixture.store.inner());
+        let obsolete = DigestFolder::new(&store, TOPIC, "counts", &"gone".parse().unwrap());
+        for path in [obsolete.path(id), obsolete.catalog_path()] {
+            store.put(&path, "secret".into()).await.unwrap();
+        }
+
+        fixture.start("a");
+        sleep(fixture.config.grace + 3 * MINUTE).await;
+        assert_eq!(fixture.complete_digests().await, 1);
+        assert!(!fixture.folder().files().await.unwrap().contains(&id));
+        assert_eq!(store.list(Some(&format!("digests/{TOPIC}/counts").into())).count().await, 0);
     });
 }

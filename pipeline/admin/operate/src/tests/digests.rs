@@ -66,9 +66,8 @@ async fn a_redaction_deletes_listed_and_unlisted_count_files_even_if_it_was_inte
     rig.bucket.store.put(&unlisted, "secret".into()).await.unwrap();
     assert_eq!(folder.files().await.unwrap().len(), 2);
 
-    let of_release_0_6 =
-        DigestFolder::new(&rig.bucket.store, &rig.bucket.topic, "counts", &TenantId::default());
-    let old_file = of_release_0_6.path(BlockId::new(rig.clock.now(), [2; 10]));
+    let obsolete = DigestFolder::new(&rig.bucket.store, &rig.bucket.topic, "counts", &TenantId::default());
+    let old_file = obsolete.path(BlockId::new(rig.clock.now(), [2; 10]));
     rig.bucket.store.put(&old_file, "secret".into()).await.unwrap();
 
     let redactor = Redactor::new(rig.bucket.clone(), BlockConfig::default(), RedactLimits::default());
@@ -77,7 +76,7 @@ async fn a_redaction_deletes_listed_and_unlisted_count_files_even_if_it_was_inte
     let done = redactor.remove(&found, "again").await.unwrap();
     redactor.delete_replaced(&done).await.unwrap();
     assert_eq!(folder.files().await.unwrap(), BTreeSet::new());
-    assert_eq!(of_release_0_6.files().await.unwrap(), BTreeSet::new());
+    assert_eq!(obsolete.files().await.unwrap(), BTreeSet::new());
     assert!(rig.audit().await.warnings.is_empty());
 
     // What is counted afterwards stays.

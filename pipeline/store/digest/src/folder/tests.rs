@@ -60,17 +60,48 @@ async fn a_purge_keeps_only_listed_digests_of_kept_blocks() {
     let tenant: TenantId = "a*b!(c)'.-_".parse().unwrap();
     let folder = DigestFolder::new(&store, "spans", Partition(3), &tenant);
 
-    // Digest 1 is retired, 2 is kept, 3 has a block that is not kept, and 4 is not listed.
+    // Digest 1 is retired, 2 is kept, 3 has a block that is not kept, 4 is not listed, and 5 is obsolete.
     let mut catalog = DigestCatalog::default();
     for (number, blocks) in [(1, vec![id(7)]), (2, vec![id(7)]), (3, vec![id(8), id(9)])] {
-        let digest = folder.writer(id(number), blocks).finish().await.unwrap();
-        catalog.replace(&[id(1)], Some(digest), UnixNanos(0));
+        let mut writer = folder.writer(id(number), blocks);
+        for kind in SectionKind::INDEXES {
+            writer.end_section(kind, "");
+        }
+        catalog.replace(&[id(1)], Some(writer.finish().await.unwrap()), UnixNanos(0));
     }
+    let without_sections = folder.writer(id(5), vec![id(6)]).finish().await.unwrap();
+    catalog.replace(&[], Some(without_sections), UnixNanos(0));
     folder.writer(id(4), Vec::new()).finish().await.unwrap();
     folder.save(&catalog).await.unwrap();
     assert_eq!(DigestFolder::tenants(&store, "spans", Partition(3)).await.unwrap(), [tenant].into());
 
-    assert_eq!(folder.purge(|block| block != id(9)).await.unwrap(), 3);
+    assert_eq!(folder.purge(|block| block != id(9)).await.unwrap(), 4);
     assert_eq!(folder.files().await.unwrap(), [id(2)].into());
     assert_eq!(folder.catalog().await.unwrap().digests, catalog.digests[..1]);
+}
+
+#[tokio::test]
+async fn an_obsolete_folder_loses_its_digests_and_catalogs_and_nothing_else_goes() {
+    let store = InMemory::new();
+    let digest = format!("{}.digest", id(1));
+    let kept = [
+        format!("digests/other-topic/counts/tenant=a/{digest}"),
+        format!("digests/spans/12/tenant=a/{digest}"),
+        format!("digests/spans/counts-3/tenant=a/{digest}"),
+        "digests/spans/counts/notes.txt".to_owned(),
+    ];
+    let obsolete = [
+        format!("digests/spans/counts/tenant=a/{digest}"),
+        "digests/spans/counts/tenant=a/catalog.json.zst".to_owned(),
+        format!("digests/spans/counts-2/tenant=b/{digest}"),
+    ];
+    for path in kept.iter().chain(&obsolete) {
+        store.put(&Path::from(path.as_str()), "secret".into()).await.unwrap();
+    }
+
+    DigestFolder::delete_obsolete(&store, "spans", "counts-3").await.unwrap();
+
+    let left: BTreeSet<_> =
+        store.list(None).map_ok(|file| file.location.to_string()).try_collect().await.unwrap();
+    assert_eq!(left, BTreeSet::from(kept));
 }

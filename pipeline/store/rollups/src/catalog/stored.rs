@@ -120,7 +120,7 @@ impl Head {
 
     /// The head of another format is empty, so that its rollups are made again.
     pub(crate) fn decode(file: &[u8], tenant: &TenantId) -> io::Result<Self> {
-        Ok(decode(file, FORMAT, tenant)?.unwrap_or_default())
+        Ok(decode(file, tenant)?.unwrap_or_default())
     }
 }
 
@@ -165,7 +165,7 @@ impl Day {
 
     pub(crate) fn decode(file: &[u8], tenant: &TenantId) -> io::Result<Self> {
         let frame = file.strip_prefix(DAY_MAGIC).ok_or_else(|| io::Error::other("it is no day file"))?;
-        decode(frame, FORMAT, tenant)?.ok_or_else(|| io::Error::other("it has another format than its head"))
+        decode(frame, tenant)?.ok_or_else(|| io::Error::other("it has another format than its head"))
     }
 }
 
@@ -228,16 +228,12 @@ fn encode(content: &impl Serialize, tenant: &TenantId) -> io::Result<Vec<u8>> {
 }
 
 /// None if the file has another format.
-pub(crate) fn decode<T: DeserializeOwned>(
-    file: &[u8],
-    format: &str,
-    tenant: &TenantId,
-) -> io::Result<Option<T>> {
+fn decode<T: DeserializeOwned>(file: &[u8], tenant: &TenantId) -> io::Result<Option<T>> {
     let mut text = String::new();
     zstd::Decoder::with_buffer(file)?.take(JSON_BYTES_MAX).read_to_string(&mut text)?;
 
     let (found, rest) = text.split_once('\n').ok_or_else(|| io::Error::other("it names no format"))?;
-    if found.trim_matches('"') != format {
+    if found.trim_matches('"') != FORMAT {
         return Ok(None);
     }
 

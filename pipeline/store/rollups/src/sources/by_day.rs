@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Deserialize;
 use vivace_ledger::BlockMeta;
 use vivace_model::BlockId;
 
@@ -15,8 +14,7 @@ use crate::windows::Window;
 pub(crate) type DaySources = BTreeMap<BlockId, Source>;
 
 /// No day is empty.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(from = "DaySources")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SourcesByDay(pub(crate) BTreeMap<u32, Arc<DaySources>>);
 
 impl SourcesByDay {
@@ -61,11 +59,5 @@ impl FromIterator<(BlockId, Source)> for SourcesByDay {
             by_day.insert(id, source);
         }
         by_day
-    }
-}
-
-impl From<DaySources> for SourcesByDay {
-    fn from(sources: DaySources) -> Self {
-        sources.into_iter().collect()
     }
 }

@@ -340,8 +340,8 @@ impl Addition {
 
 /// Divides the groups of new blocks into those to rebuild, those to add now, and the number of those left.
 ///
-/// Adds go from old to new. So a history that exceeds one add is left to recounts instead: all blocks after an
-/// upgrade, and otherwise the merged ones.
+/// Adds go from old to new. So a history that exceeds one add is left to recounts instead: all blocks if none is
+/// counted yet, and otherwise the merged ones.
 fn divide(
     new: &[Vec<Arc<BlockMeta>>],
     sources: &Sources,

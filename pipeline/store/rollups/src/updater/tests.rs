@@ -3,7 +3,6 @@
 mod bucket;
 mod days;
 mod interleavings;
-mod old_folder;
 
 use object_store::ObjectStoreExt;
 use vivace_digest::DigestFolder;
