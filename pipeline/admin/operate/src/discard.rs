@@ -1,6 +1,6 @@
 //! Discards blocks that a replay replaced.
 //! Guarantee: each readable span of a discarded block is in a sound live block, unless the ledger says that it has
-//! expired or was abandoned since. So it does not trust the replay, which an earlier version may have made.
+//! expired or was abandoned since. So it does not trust the replay to have stored all of them.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use crate::installation::Locations;
 
 /// How often the process looks for requests, and the command for the answer.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long the command waits. Earlier versions never answer.
+/// How long the command waits. A process that hangs, or has another ledger, never answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause of the process after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);

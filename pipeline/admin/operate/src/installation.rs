@@ -54,7 +54,7 @@ struct IdFile {
 }
 
 impl InstallationId {
-    /// The file is beside the chains, where earlier versions look only at folders.
+    /// The file is beside the folders of the chains.
     #[must_use]
     pub fn path() -> Path {
         ledger_folder().join("installation.json")

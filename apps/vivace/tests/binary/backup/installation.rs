@@ -156,7 +156,7 @@ async fn a_place_is_never_both_a_store_and_a_backup() {
     ends(on_bucket(&data, &bucket).arg("move"), 1, "the destination of a backup");
     ends(on_bucket(&new, &bucket).arg("restore").arg(&backup), 1, "the destination of a backup");
 
-    // Version 0.4 moves there all the same.
+    // A store ends up beside the label all the same.
     fs::remove_file(&label).unwrap();
     ends(on_bucket(&data, &bucket).arg("move"), 0, "has taken over");
     fs::write(&label, "").unwrap();

@@ -45,8 +45,8 @@ pub struct Created {
 /// leaves out what else is damaged, and names both in [`Backup::omissions`].
 ///
 /// # Errors
-/// [`AdminError::Refused`] if `to` has other files, the backup of another installation, or too little room; or
-/// something cannot be copied.
+/// [`AdminError::Refused`] if `to` has other files, a backup that this installation cannot continue, or too little
+/// room; or something cannot be copied.
 pub async fn create(
     from: &Bucket,
     log: &LogSource,
@@ -106,6 +106,11 @@ async fn open_previous(to: &Destination) -> Result<Option<Backup>> {
             "{error}, and it has no sound copy. So nothing says whose backup this is: delete it, or use another \
              destination"
         ))),
+        Ok(Some(backup)) if backup.manifest.spans_by_day.is_none() => Err(AdminError::Refused(
+            "the destination has a backup of version 0.4, which can be restored but not continued: choose a new \
+             destination. Redactions do not reach the old one, so delete it once the new backup is complete"
+                .into(),
+        )),
         opened => opened,
     }
 }

@@ -72,7 +72,7 @@ impl Destination {
         self.store.put(&label, LABEL_TEXT.into()).await.map(drop).map_err(failed("write", &label))
     }
 
-    /// Version 0.4 can run on a store that has the label. A backup would delete its blocks, as no point needs them.
+    /// A store may have been copied beside the label. A backup would delete its blocks, as no point needs them.
     async fn refuse_ledger(&self) -> Result<()> {
         let folder = ledger_folder();
         let listed = self.store.list_with_delimiter(Some(&folder)).await.map_err(failed("list", &folder))?;

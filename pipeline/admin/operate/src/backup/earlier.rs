@@ -9,7 +9,6 @@ use object_store::path::Path;
 use super::archive::Backup;
 use super::destination::{Destination, Needed};
 use super::files::Copier;
-use super::lineage::was_redacted_since;
 use super::manifest::Manifest;
 use super::points::{self, Keep, RestorePoint};
 use super::purge::Purge;
@@ -63,10 +62,6 @@ impl Earlier<'_> {
         let mut kept = points::kept(aged, newest.point(), self.keep, may_thin);
         let all: Vec<_> = kept.iter().cloned().chain([newest.point()]).collect();
         let protected = points::protected(&all);
-
-        if !kept.is_empty() && (purge.is_none() || last.spans_by_day.is_none()) {
-            self.mind_unjournaled_redactions(&mut kept, &protected, &mut carried.warnings).await?;
-        }
 
         // The most valuable points get the room for a purge.
         kept.sort_by_key(|point| Reverse((protected.contains(&point.number), point.number)));
@@ -134,32 +129,6 @@ impl Earlier<'_> {
         Ok(succession)
     }
 
-    /// Version 0.4 does not note which traces it redacts, so they can only leave with a whole point.
-    async fn mind_unjournaled_redactions(
-        &self,
-        kept: &mut Vec<RestorePoint>,
-        protected: &[u64],
-        warnings: &mut Vec<String>,
-    ) -> Result<()> {
-        let last = &self.previous.manifest;
-        let was_redacted = was_redacted_since(self.from, last).await?;
-
-        // That version would have replaced its only point now.
-        let is_replaceable = last.spans_by_day.is_none() && !protected.contains(&last.number);
-        if is_replaceable && was_redacted != Some(false) {
-            kept.retain(|point| point.number != last.number);
-            warnings
-                .push(format!("restore point {} was deleted, as it may have redacted traces", last.number));
-        } else if was_redacted == Some(true) {
-            warnings.push(format!(
-                "the restore points up to {} may have traces that version 0.4 has redacted. `--forget-earlier` \
-                 deletes them",
-                last.number
-            ));
-        }
-        Ok(())
-    }
-
     /// The manifest by which a point stays; `None` if it cannot.
     async fn carry(
         &self,
@@ -192,7 +161,7 @@ impl Earlier<'_> {
             return Ok(None);
         };
 
-        // The copies of the last point may be damaged, or missing because version 0.4 made it.
+        // The copies of the last point may be damaged.
         if manifest.id != point.id || manifest.id == self.previous.manifest.id {
             self.to.write_copies(&manifest).await?;
         }

@@ -17,7 +17,7 @@ pub struct LastBackup {
 }
 
 impl LastBackup {
-    /// The file is beside the chains, where earlier versions look only at folders.
+    /// The file is beside the folders of the chains.
     #[must_use]
     pub fn path() -> Path {
         ledger_folder().join("backup.json")

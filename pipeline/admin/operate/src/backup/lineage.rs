@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
-use vivace_ledger::{Chain, EntryBody, LedgerError, PartitionState};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
+use vivace_ledger::{Chain, PartitionState};
 use vivace_log::Record;
 use vivace_model::{Offset, Partition, TraceId};
 
 use super::archive::Backup;
-use super::manifest::{Manifest, records_folder};
+use super::manifest::records_folder;
 use super::records::{self, LogSource};
 use super::saved_ledger::SavedLedger;
 use crate::Bucket;
@@ -90,7 +90,8 @@ pub(super) async fn require_same_installation(
     Err(AdminError::Refused(refusal))
 }
 
-/// The proof for backups of version 0.4, and for installations that have lost the file with their identity.
+/// The proof for an installation that has lost the file with its identity. Its traces would prove nothing, since a
+/// collector may send the same ones to two servers.
 async fn has_same_history(from: &Bucket, log: &LogSource, backup: &Backup) -> Result<bool> {
     let mut has_entry = false;
     for (partition, end) in backup.manifest.partitions().filter(|(_, end)| end.sequence > 0) {
@@ -106,19 +107,7 @@ async fn has_same_history(from: &Bucket, log: &LogSource, backup: &Backup) -> Re
             }
         }
     }
-    // Two servers have the same traces if a collector sends to both. So traces count only where no identity exists.
-    if has_entry || backup.manifest.installation.is_some() {
-        return Ok(has_entry);
-    }
-
-    for (partition, _) in backup.manifest.partitions() {
-        match Box::pin(has_same_spans(from, log, backup, partition)).await {
-            Err(error) if error.unusable_file().is_some() => {}
-            Ok(false) => {}
-            proven => return proven,
-        }
-    }
-    Ok(false)
+    Ok(has_entry)
 }
 
 /// Whether the log has the record with which the backup's ledger ends, at the same offset and time.
@@ -133,29 +122,6 @@ async fn has_last_record(
         files => files?,
     };
     log.has_last_of(SavedLedger::open(from, partition, files).await?.state()).await
-}
-
-/// Whether the installation has the backup's first record, or a trace of its newest block.
-async fn has_same_spans(
-    from: &Bucket,
-    log: &LogSource,
-    backup: &Backup,
-    partition: Partition,
-) -> Result<bool> {
-    if has_first_record(from, log, backup, partition).await? {
-        return Ok(true);
-    }
-
-    let state = from.chain(partition).load().await?;
-    let saved = SavedLedger::open(from, partition, backup.ledger_files(partition).await?).await?;
-    let Some(block) = saved.state().live().iter().max_by_key(|block| block.created) else { return Ok(false) };
-    let reader = BlockReader::new(Arc::clone(&backup.store), ReaderConfig::default(), Metrics::default());
-    let first_trace = async {
-        let runs = reader.open(&block.path(), block.bytes).await?.runs(0).await?;
-        Ok::<_, BlockError>(runs.ids().first().copied().map(TraceId::from_bytes))
-    };
-    let trace = first_trace.await.map_err(|error| AdminError::of_block(&block.path(), error))?;
-    has_trace(from, &state, block.offsets.start, trace).await
 }
 
 /// Whether the installation has the backup's first record, in its log or in a block.
@@ -199,27 +165,4 @@ async fn has_trace(
         }
     }
     Ok(false)
-}
-
-/// Whether traces were redacted after a point was made; `None` if the ledger no longer says.
-pub(super) async fn was_redacted_since(from: &Bucket, point: &Manifest) -> Result<Option<bool>> {
-    let mut answer = Some(false);
-    for (partition, end) in point.partitions() {
-        let chain = from.chain(partition);
-        let state = match chain.load().await {
-            Err(LedgerError::Corrupt { .. }) => return Ok(None),
-            loaded => loaded?,
-        };
-        if state.redacted().is_none() {
-            continue;
-        }
-        for sequence in end.sequence + 1..=state.sequence() {
-            match chain.entry(sequence).await?.map(|entry| entry.body) {
-                Some(EntryBody::Redacted { .. }) => return Ok(Some(true)),
-                Some(_) => {}
-                None => answer = None,
-            }
-        }
-    }
-    Ok(answer)
 }

@@ -1,5 +1,5 @@
 //! The manifest of a restore point, and the names of a backup's files.
-//! Guarantee: version 0.4 can read a manifest, and so restore the newest point. It ignores the fields with a default.
+//! The manifests of version 0.4 lack the fields that have a default.
 
 use std::collections::BTreeMap;
 use std::io::Write;

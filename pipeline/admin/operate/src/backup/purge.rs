@@ -220,7 +220,7 @@ impl<'a> Purge<'a> {
                     for output in body.added() {
                         let file = SourceFile::of_block(output);
                         let checksum = match self.copier.copy(&file, &self.bucket.store, None).await {
-                            // It has inherited damage that an earlier version could not find. Backups must go on.
+                            // It has inherited damage from a block without checksums. Backups must go on.
                             Err(damage @ AdminError::Damaged(..)) => {
                                 warn!(%damage, "an earlier restore point has a damaged block");
                                 let file = SourceFile::unlisted(output.path(), output.bytes);

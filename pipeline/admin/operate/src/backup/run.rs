@@ -134,7 +134,7 @@ impl Run<'_> {
         let store = &*self.from.store;
         let mut files = SavedFile::list(store, None).await.map_err(OperateError::from)?;
 
-        // A redaction by release 0.5 leaves kept traces in the bucket.
+        // A redaction that still runs, or was interrupted, has left kept traces in the bucket.
         if files.iter().any(|file| file.trace_id().is_some()) {
             for name in saved.files.keys().filter(|name| name.starts_with(journal::FOLDER)) {
                 let path = Path::from(name.as_str());

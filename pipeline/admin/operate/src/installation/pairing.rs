@@ -178,7 +178,7 @@ impl Pairing<'_> {
     }
 
     /// Ends the claim of a bucket that goes on without Kafka, unless its installation still runs there. A stopped
-    /// installation, or one of 0.5, answers no roll call, so the operator must have confirmed it.
+    /// installation answers no roll call, so the operator must have confirmed it.
     pub(crate) async fn release(&self, is_confirmed: bool) -> Result<()> {
         let store = &*self.site.bucket.store;
         if self.site.is_on_kafka || self.site.store_url.is_empty() {
