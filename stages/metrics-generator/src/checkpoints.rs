@@ -92,18 +92,6 @@ impl Checkpoints {
         refused.map_or(Ok(None), Err)
     }
 
-    /// Whether this version knows all that a restart reads.
-    ///
-    /// # Errors
-    /// [`SlotError::Damaged`], [`SlotError::TooNew`].
-    pub(crate) async fn check(&self) -> Result<(), SlotError> {
-        let mut next = self.newest_snapshot().await?.map_or(FIRST, |state| state.sequence + 1);
-        while self.tick(next).await?.is_some() {
-            next += 1;
-        }
-        Ok(())
-    }
-
     /// Stores the state after a tick. Returns it, and whether that worked: the next tick may try again.
     pub(crate) async fn store_snapshot(&self, state: SlotState) -> (SlotState, bool) {
         let path = self.path(SNAPSHOT, state.sequence);

@@ -44,7 +44,7 @@ pub(crate) enum SlotError {
     /// This version does not know all of a checkpoint. Going on without that would count spans twice or not at all.
     #[error(
         "checkpoint {path} is of a newer version of Vivace: {problem}. Upgrade this metrics-generator first. Until then \
-         it leaves its slots to others, and spans that nobody counts wait in the log"
+         its spans wait in the log"
     )]
     TooNew { path: String, problem: String },
     /// The log refuses to be read.

@@ -1,6 +1,6 @@
 //! Takes part in the consumer group of the spans topic, which decides who runs a slot: whoever has the partition with
 //! its number.
-//! Owns: starting slots again after failures, leaving them to newer versions, and commits.
+//! Owns: starting slots again after failures, and commits.
 //! Does not own: when partitions come and go ([`vivace_log::GroupWorkers`]); what a slot does.
 //! Guarantee: an offset is committed only once no restart reads below it, or the retention of the topic is over.
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::{join, join_all, pending};
+use futures::future::{join, join_all};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
@@ -16,10 +16,10 @@ use vivace_log::{Commits, GroupOptions, GroupWork, GroupWorkers, StopSignal};
 use vivace_model::{ErrorKind, Offset, Partition, UnixNanos, causes, nanos};
 use vivace_runtime::caught;
 
-use crate::error::{GeneratorError, SlotError};
+use crate::error::GeneratorError;
 use crate::restarts::PAUSE_MIN;
 use crate::seek::first_since;
-use crate::shared::{Shared, TooNewSlot};
+use crate::shared::Shared;
 use crate::slot::Slot;
 
 /// How often offsets are committed.
@@ -27,35 +27,10 @@ const COMMIT_EVERY: Duration = Duration::from_mins(5);
 /// Longest wait at shutdown. Slots end at once, as the next owner goes on from the checkpoints.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
-/// How often a process that is too old for its slots looks whether it can run them again.
-const LOOK_AGAIN: Duration = Duration::from_secs(60);
-
-/// Takes part in the group until `shutdown`, then leaves. While this version is too old for a slot, it is no member, so
-/// that newer processes get all slots.
+/// Takes part in the group until `shutdown`, then leaves.
 pub(crate) async fn run(shared: Arc<Shared>, shutdown: CancellationToken) -> Result<(), GeneratorError> {
-    while !shutdown.is_cancelled() {
-        let membership = shutdown.child_token();
-        let leave = async {
-            // The value is locked while it is borrowed.
-            drop(shared.too_new.subscribe().wait_for(Option::is_some).await);
-            membership.cancel();
-            pending::<()>().await;
-        };
-        tokio::select! {
-            ended = take_part(&shared, membership.clone()) => ended?,
-            () = leave => unreachable!("the membership ends first"),
-        }
-        let slot = shared.too_new.borrow().clone();
-        if let Some(slot) = slot {
-            shutdown.run_until_cancelled(shared.wait_until_known(&slot)).await;
-        }
-    }
-    Ok(())
-}
-
-/// Takes part in the group until `membership` is cancelled.
-async fn take_part(shared: &Arc<Shared>, membership: CancellationToken) -> Result<(), GeneratorError> {
-    let (log, group) = (Arc::clone(&shared.dependencies.log), shared.config.group.clone());
+    let log = Arc::clone(&shared.dependencies.log);
+    let group = shared.config.group.clone();
     let options = GroupOptions {
         topic: shared.topics.spans.clone(),
         group: group.clone(),
@@ -64,8 +39,7 @@ async fn take_part(shared: &Arc<Shared>, membership: CancellationToken) -> Resul
         partitions: shared.metrics().partitions.clone(),
         panics: shared.metrics().panics.clone(),
     };
-    let work = Arc::<Shared>::clone(shared);
-    let ended = GroupWorkers::new(log, options, work).run(membership).await;
+    let ended = GroupWorkers::new(log, options, shared).run(shutdown).await;
     ended.map_err(|source| GeneratorError::Group { group, source })
 }
 
@@ -125,12 +99,6 @@ impl Shared {
                     warn!(slot, target, reason = causes(&error), "going back to the newest checkpoint");
                     PAUSE_MIN
                 }
-                Ok(Err(error @ SlotError::TooNew { .. })) => {
-                    let problem = causes(&error);
-                    error!(slot, target, error = problem, "leaving all slots to newer versions");
-                    self.too_new.send_replace(Some(TooNewSlot { receiver, number: slot, problem }));
-                    PAUSE_MIN
-                }
                 Ok(Err(error)) => {
                     self.metrics().retries.inc();
                     stand_still(causes(&error))
@@ -141,20 +109,6 @@ impl Shared {
                 }
             };
             sleep(pause).await;
-        }
-    }
-
-    /// Waits until this version knows all checkpoints of a slot: others may have changed settings back, or somebody has
-    /// deleted them.
-    async fn wait_until_known(&self, slot: &TooNewSlot) {
-        self.dependencies.readiness.not_ready(slot.problem.clone());
-        let checkpoints = self.checkpoints(&self.receivers[slot.receiver], slot.number);
-        loop {
-            sleep(LOOK_AGAIN).await;
-            if !matches!(checkpoints.check().await, Err(SlotError::TooNew { .. })) {
-                self.too_new.send_replace(None);
-                return;
-            }
         }
     }
 

@@ -61,7 +61,6 @@ mod weight;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use vivace_log::{Commits, TopicsConfig};
 use vivace_model::SettingError;
@@ -124,11 +123,16 @@ impl MetricsGenerator {
         receivers: Vec<NamedReceiver>,
         dependencies: Dependencies,
     ) -> Self {
-        let (commits, status, too_new) = (Commits::default(), Status::default(), watch::Sender::new(None));
-        let restarts = Restarts::new(dependencies.readiness.clone());
-        let resets = parking_lot::Mutex::default();
-        let shared =
-            Shared { config, topics, dependencies, receivers, commits, status, too_new, restarts, resets };
+        let shared = Shared {
+            restarts: Restarts::new(dependencies.readiness.clone()),
+            config,
+            topics,
+            dependencies,
+            receivers,
+            commits: Commits::default(),
+            status: Status::default(),
+            resets: parking_lot::Mutex::default(),
+        };
         Self { shared: Arc::new(shared) }
     }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 use vivace_log::{Commits, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits, Random, UnixNanos};
@@ -55,18 +54,6 @@ pub(crate) struct Shared {
     pub(crate) restarts: Restarts,
     /// By slot and receiver: the time of a redaction, after which the series are to restart.
     pub(crate) resets: Mutex<BTreeMap<(u32, usize), UnixNanos>>,
-    /// A slot whose checkpoints are too new for this version.
-    pub(crate) too_new: watch::Sender<Option<TooNewSlot>>,
-}
-
-/// A slot that only newer versions can run.
-#[derive(Clone, Debug)]
-pub(crate) struct TooNewSlot {
-    /// Index in the list of receivers.
-    pub(crate) receiver: usize,
-    pub(crate) number: u32,
-    /// What is new, and what to do.
-    pub(crate) problem: String,
 }
 
 /// A receiver, and the name by which checkpoints, metrics and log lines call it.

@@ -16,9 +16,8 @@ use crate::record_mark::RecordMark;
 use crate::spans::{SpanView, read_record};
 use crate::tenant_metrics::TenantMetrics;
 
-/// Version of the format of snapshots and recorded ticks. A version of Vivace uses a checkpoint only if it knows all of
-/// it. So a new field needs `default` and `skip_serializing_if`, such that it is there only if it matters; any other
-/// change is a new format, which is read a release before it is written.
+/// Version of the format of snapshots and recorded ticks. A new field needs a `default` by which nothing changes, and
+/// any other change a new version.
 /// `docs/reference/formats/metrics-generator.md` says more.
 pub(crate) const FORMAT: u32 = 1;
 /// A span that is sent again within this many ticks counts once. They are the ten minutes in which storage knows it.

@@ -5,7 +5,6 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Not;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,10 +46,10 @@ pub(crate) struct TickRecord {
     /// Settings of tenants that are new or have other settings than before.
     pub(crate) settings: BTreeMap<TenantId, Arc<GeneratorSettings>>,
     /// Tenants whose samples of the tick before were not taken.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default)]
     pub(crate) behind: BTreeSet<TenantId>,
     /// There was no memory for new series: their spans are counted in the overflow series.
-    #[serde(default, skip_serializing_if = "Not::not")]
+    #[serde(default)]
     pub(crate) is_full: bool,
 }
 

@@ -2,8 +2,7 @@
 //! Owns: names, defaults and meaning of these settings. Keys are those of Tempo's `metrics_generator` overrides.
 //! Does not own: which of the settings and overrides decides (`tenant_limits`), what is made of them (the stage).
 //!
-//! Checkpoints have these settings, and the previous version must read them. So a new setting has the default by which
-//! nothing changes, and `skip_serializing_if` for that value (`packaging/README.md`).
+//! Stored checkpoints have these settings. So a new setting needs the default by which nothing changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -39,6 +39,14 @@ fn state(sequence: u64) -> SlotState {
     state
 }
 
+async fn read_as_a_restart(checkpoints: &Checkpoints) -> Result<(), SlotError> {
+    let mut next = checkpoints.newest_snapshot().await?.map_or(FIRST, |state| state.sequence + 1);
+    while checkpoints.tick(next).await?.is_some() {
+        next += 1;
+    }
+    Ok(())
+}
+
 #[tokio::test(start_paused = true)]
 async fn of_two_processes_one_records_a_tick() {
     for seed in 0..20 {
@@ -77,14 +85,14 @@ async fn only_checkpoints_of_which_all_is_known_are_used() {
     let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let checkpoints = of_slot(&store, 0);
     checkpoints.record(&tick(1, "a")).await.unwrap();
-    checkpoints.check().await.unwrap();
+    read_as_a_restart(&checkpoints).await.unwrap();
     checkpoints.record(&TickRecord { version: FORMAT + 1, ..tick(2, "a") }).await.unwrap();
-    let newer = checkpoints.check().await.unwrap_err();
+    let newer = read_as_a_restart(&checkpoints).await.unwrap_err();
     assert!(matches!(newer, SlotError::TooNew { .. }) && newer.to_string().contains("format 2"), "{newer}");
     let mut with_field = serde_json::to_value(tick(2, "a")).unwrap();
     with_field["later"] = 1.into();
     store.put(&checkpoints.path(TICK, 2), with_field.to_string().into()).await.unwrap();
-    let newer = checkpoints.check().await.unwrap_err();
+    let newer = read_as_a_restart(&checkpoints).await.unwrap_err();
     assert!(matches!(newer, SlotError::TooNew { .. }) && newer.to_string().contains("`later`"), "{newer}");
     // An older snapshot will do while the ticks since can be read.
     checkpoints.store_snapshot(state(1)).await;
@@ -156,7 +164,7 @@ async fn a_flipped_bit_is_damage_or_changes_nothing() {
             flipped[bit / 8] ^= 1 << (bit % 8);
             store.put(&path, flipped.clone().into()).await.unwrap();
 
-            match checkpoints.check().await {
+            match read_as_a_restart(&checkpoints).await {
                 Err(error) => assert!(matches!(error, SlotError::Damaged { .. }), "bit {bit}: {error}"),
                 // Some bits of a zstd frame, such as its window size, do not affect the content.
                 Ok(()) => assert_eq!(

@@ -15,9 +15,7 @@ use crate::spans::{AttributeValue, STATUS_ERROR, SpanView, kind};
 use crate::weight::Weight;
 
 /// A span that is one side of a request, or a link of a consumer to the producer of a message.
-///
-/// Snapshots have these. A link has no field of its own, so earlier releases read it: to them it is a server whose
-/// client is missing.
+/// Snapshots have these.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Side {

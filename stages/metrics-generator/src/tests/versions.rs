@@ -1,4 +1,4 @@
-//! Checkpoints of newer versions: a process that does not know all of one leaves its slots, and nothing is lost.
+//! Checkpoints of newer versions: the slot waits and says why, and nothing is lost.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::state::SlotState;
 use crate::ticks::TickRecord;
 
 #[tokio::test(start_paused = true)]
-async fn a_process_that_is_too_old_leaves_its_slots_until_it_knows_the_checkpoints() {
+async fn a_slot_waits_while_a_checkpoint_has_an_unknown_field() {
     let mut world = World::new(31).await;
     let process = world.start();
     world.pass(400).await;
@@ -29,12 +29,10 @@ async fn a_process_that_is_too_old_leaves_its_slots_until_it_knows_the_checkpoin
 
     let _process = world.start();
     world.pass(200).await;
-    assert_eq!(world.metrics.partitions.get(), 0, "newer processes would have them");
-    let problem = world.readiness.state().unwrap_err().to_string();
+    let problem = format!("{:?}", world.readiness.report());
     assert!(problem.contains("`later`") && problem.contains("Upgrade this metrics-generator"), "{problem}");
     store.put(&path, known.into()).await.unwrap();
     world.pass(100).await;
-    assert_eq!(world.metrics.partitions.get(), i64::from(PARTITIONS));
     world.catch_up().await;
     world.assert_exact("after the wait");
     world.assert_on_time("after the wait");
