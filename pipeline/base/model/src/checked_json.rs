@@ -1,7 +1,6 @@
 //! JSON files with a checksum: the JSON, then its CRC-32C as 32 bytes of white space.
 //!
-//! The checksum is not a field, because earlier releases refuse unknown fields in some files. Every JSON parser skips
-//! white space, whatever the shape of the value before it.
+//! The checksum is not a field, so it covers the exact bytes of a value of any shape. Every JSON parser skips it.
 //!
 //! Guarantee: [`from_slice`] detects any flipped bit. A file without a checksum is valid, but no flip makes one: a byte
 //! of the checksum that stops being white space is a syntax error.

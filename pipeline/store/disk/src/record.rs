@@ -29,9 +29,9 @@ pub(crate) struct Record {
     /// The last limit that was applied.
     pub(crate) limit_bytes: Option<u64>,
     pub(crate) hold: Option<Hold>,
-    /// The day after the limit was lowered, while it deletes nothing yet. Release 0.5 ignores this field.
+    /// The day after the limit was lowered, while it deletes nothing yet.
     pub(crate) empty_hold: Option<Hold>,
-    /// The end of each tenant's newest span that the limit has deleted. Release 0.5 ignores this field, too.
+    /// The end of each tenant's newest span that the limit has deleted.
     #[serde(default)]
     pub(crate) deleted_until: BTreeMap<TenantId, UnixNanos>,
 }

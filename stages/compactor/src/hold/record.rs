@@ -1,5 +1,5 @@
 //! The two files of holds in the store. Compactors write the record, and operators the confirmation.
-//! Both are in `compactor/`, where earlier versions read only the clock's file.
+//! Both are in `compactor/`.
 //! Guarantee: a damaged file can begin a hold, but never ends one early.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,6 @@ pub(super) struct Record {
     /// The holds in which spans wait. Operators are told of these.
     pub(super) holds: BTreeMap<TenantId, Hold>,
     /// The holds in which no span is known to wait yet. Such spans may still be in the log, or be imported later.
-    /// Release 0.5 ignores this field.
     #[serde(default)]
     pub(super) empty_holds: ByTenant<Option<Hold>>,
     /// It stands in for a damaged file, which must be replaced.

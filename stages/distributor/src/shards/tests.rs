@@ -144,7 +144,7 @@ async fn crashes_and_restarts_change_no_shard() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_an_upgrade_shards_wait_until_the_previous_version_is_gone() {
+async fn on_a_used_topic_shards_wait_until_the_unreported_writer_is_gone() {
     let mut cluster = Cluster::new(0).await;
     cluster.write(1).await;
     cluster.start().await;
@@ -161,7 +161,7 @@ async fn after_an_upgrade_shards_wait_until_the_previous_version_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rollback_of_one_distributor_suspends_the_shards_of_the_others() {
+async fn a_writer_that_does_not_report_suspends_the_shards() {
     let cluster = Cluster::new(2).await;
     assert_eq!(cluster.send(1000, 30).await, 1);
     for _ in 0..40 {

@@ -1,5 +1,5 @@
-//! Detects writers of the spans topic that do not report: earlier versions, other producers, and distributors that are
-//! cut off from the usage topic. The topic then grows by more records than were reported. Pure.
+//! Detects writers of the spans topic that do not report: other producers, and distributors that are cut off from the
+//! usage topic. The topic then grows by more records than were reported. Pure.
 
 /// Samples with new unreported records that prove such a writer. A distributor that crashes causes one or two.
 const STRIKES_MAX: u32 = 4;
