@@ -11,6 +11,7 @@ use anyhow::{Result, bail};
 use rustix::fs::{Access, access};
 use rustix::process::{getegid, geteuid, umask};
 use tracing::{debug, warn};
+use vivace_disk::STORE_FOLDERS;
 use vivace_operate::installation::{Locations, Moved};
 
 /// The permissions of users who are neither the owner nor in the group.
@@ -24,21 +25,6 @@ const STICKY: u32 = 0o1000;
 /// What Vivace creates in a data folder.
 const DATA_ENTRIES: [&str; 7] =
     ["log", "store", "log.moved", "store.moved", "installation.json", "disk.json", "redaction.json"];
-/// What Vivace creates in a store.
-const STORE_ENTRIES: [&str; 12] = [
-    "access",
-    "blocks",
-    "compactor",
-    "digests",
-    "incidents",
-    "ledger",
-    "metrics-generator",
-    "overrides",
-    "redactions",
-    "saved",
-    "store-check",
-    "watch",
-];
 /// The length of the names of the disk cache's files, in hexadecimal digits.
 const CACHE_NAME_LENGTH: usize = 32;
 
@@ -55,7 +41,7 @@ fn folders_of(locations: &Locations) -> Vec<(PathBuf, IsOwn)> {
     if vivace_storage::is_local(&locations.storage_url)
         && let Ok(store) = locations.store_name()
     {
-        folders.push((store.into(), |name| STORE_ENTRIES.contains(&name)));
+        folders.push((store.into(), |name| STORE_FOLDERS.contains(&name)));
     }
     folders.retain(|(folder, _)| folder.is_dir());
     folders

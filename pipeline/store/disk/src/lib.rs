@@ -34,4 +34,4 @@ pub use record::{HOLD_TIME, confirm_limit, forget_limit, held_limit, largest_vol
 pub use report::DiskState;
 pub use room::{BlockRoom, Room};
 pub use seal_requests::SealRequests;
-pub use usage::{Measurement, Volume};
+pub use usage::{Measurement, STORE_FOLDERS, Volume};

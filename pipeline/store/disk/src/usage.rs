@@ -7,10 +7,14 @@ use std::path::Path;
 
 use vivace_model::BlockId;
 
-/// Folders of the store with few and small files.
-const SMALL_FOLDERS: [&str; 8] = [
+/// The folders that Vivace creates in a store.
+pub const STORE_FOLDERS: [&str; 12] = [
+    "access",
+    "blocks",
     "compactor",
+    "digests",
     "incidents",
+    "ledger",
     "metrics-generator",
     "overrides",
     "redactions",
@@ -102,7 +106,9 @@ impl Measurement {
             ["store", "blocks", _, _, name] if block_of(name).is_some() => {
                 self.blocks.extend(block_of(name).filter(|_| is_finished).map(|id| (id, bytes)));
             }
-            ["store", folder, _, ..] if SMALL_FOLDERS.contains(&folder) => {}
+            // The files of the other folders are few and small, so their place suffices.
+            ["store", folder, _, ..]
+                if STORE_FOLDERS.contains(&folder) && !matches!(folder, "blocks" | "digests" | "ledger") => {}
             ["store", "blocks", "README.txt"] | ["disk.json" | "installation.json"] => {}
             _ => {
                 usage.foreign += bytes;
@@ -147,6 +153,7 @@ mod tests {
             "store/ledger/vivace.spans/0/snapshot-00000000000000000064.json",
             "store/ledger/backup.json",
             "store/redactions/1.json",
+            "store/access/key.json",
             "installation.json",
         ] {
             assert!(is_own(own), "{own}");
