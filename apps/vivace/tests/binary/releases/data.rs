@@ -18,6 +18,8 @@ use crate::running::{self, Running};
 
 /// A file of releases 0.3 to 0.7, which nothing reads or copies.
 const LAYOUT_FILE: &str = "store/ledger/layout.json";
+/// Its backup is only restored.
+const RELEASE_0_4: &str = "945394f1.tar.gz";
 /// The start of the path of the query that counts can answer.
 const HOURLY_COUNTS: &str = "/api/metrics/query_range?step=3600&";
 
@@ -73,9 +75,19 @@ async fn backups_of_earlier_releases_are_restored_and_continued() {
 
         run(&newest, &["restore", "--check"]);
         run(&newest, &["restore"]);
-        run(old.path(), &["backup"]);
-        run(&first, &["restore", "--point", "1"]);
-        run(&first, &["backup"]);
+        if archive.ends_with(RELEASE_0_4) {
+            let refused = vivace(old.path()).arg("backup").arg(&backup).output().unwrap();
+            assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+            assert!(
+                String::from_utf8_lossy(&refused.stderr).contains("choose a new destination"),
+                "{refused:?}"
+            );
+            run(&first, &["restore", "--point", "1"]);
+        } else {
+            run(old.path(), &["backup"]);
+            run(&first, &["restore", "--point", "1"]);
+            run(&first, &["backup"]);
+        }
 
         for restored in [newest, first] {
             audit(&archive, &restored);
@@ -88,7 +100,7 @@ async fn backups_of_earlier_releases_are_restored_and_continued() {
 }
 
 #[tokio::test]
-async fn counts_of_earlier_releases_are_rebuilt_and_a_redaction_deletes_their_folder() {
+async fn counts_of_earlier_releases_are_rebuilt_and_a_start_or_a_redaction_deletes_their_folder() {
     const OLD_FOLDER: &str = "store/digests/vivace.spans/counts/tenant=single-tenant";
 
     for (archive, data) in releases_with(OLD_FOLDER) {
@@ -110,6 +122,7 @@ async fn counts_of_earlier_releases_are_rebuilt_and_a_redaction_deletes_their_fo
             }
         };
         timeout(LIMIT, rebuild).await.unwrap_or_else(|_| panic!("{} is not counted", archive.display()));
+        assert_eq!(fs::read_dir(data.path().join(OLD_FOLDER)).map_or(0, Iterator::count), 0);
         compare_answers(&archive, data.path(), &process, HOURLY_COUNTS).await;
     }
 }
