@@ -87,7 +87,7 @@ impl Period {
     }
 }
 
-/// A number alone is seconds, as in earlier releases. People often mean minutes, so a note says it.
+/// A number alone is seconds, as in the API. People often mean minutes, so a note says it.
 fn length(text: &str) -> Result<Duration> {
     let length = times::period(text)?;
     if times::duration(text).is_err() {

@@ -6,11 +6,12 @@ use std::ops::Range;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use vivace_input::{read_duration, read_seconds_or_duration, read_time};
+use vivace_input::{read_seconds_or_duration, read_time};
 use vivace_keyword_parser::{NamedRange, TimeRange};
+use vivace_model::duration_text::read_duration;
 use vivace_model::{Clock, SystemClock, UnixNanos};
 
 /// Read once, so that `--start now-1h --end now` is an hour.
@@ -38,14 +39,12 @@ pub(crate) fn range(named: &NamedRange) -> Result<TimeRange> {
 
 /// A duration with its unit.
 pub fn duration(text: &str) -> Result<Duration> {
-    // As in settings, a year has 365.25 days here.
-    let duration = humantime::parse_duration(text).ok().or_else(|| read_duration(text));
-    duration.context("it must be a duration with its unit, such as 500ms, 1.5s, 15m or 2h30m")
+    Ok(read_duration(text)?)
 }
 
 /// A period or a step: a duration, or seconds.
 pub fn period(text: &str) -> Result<Duration> {
-    duration(text).or_else(|error| read_seconds_or_duration(text).ok_or(error))
+    Ok(read_seconds_or_duration(text)?)
 }
 
 /// A time in the zone of the terminal.

@@ -1,21 +1,13 @@
 // Times as people type them: the counterpart of `pipeline/read/input/src/time.rs`. Both are tested by its `cases.json`.
 // Without an offset a time is in the browser's zone. One that daylight saving time skips or repeats is refused.
 
+import { readDuration } from "./duration";
+
 /** Why a string is not a valid time. */
 export type NoTime = "unknown" | "early" | "skipped" | "repeated";
 
 const MINUTE = 60_000;
 const DAY = 1440 * MINUTE;
-const UNITS: [RegExp, number][] = [
-  [/^(M|[mM]onths?)$/, 30.44 * DAY],
-  [/^(ms|msec|millis)$/i, 1],
-  [/^(s|secs?|seconds?)$/i, 1000],
-  [/^(m|mins?|minutes?)$/i, MINUTE],
-  [/^(h|hrs?|hours?)$/i, 60 * MINUTE],
-  [/^(d|days?)$/i, DAY],
-  [/^(w|wks?|weeks?)$/i, 7 * DAY],
-  [/^(y|yrs?|years?)$/i, 365 * DAY],
-];
 const DAYS: Record<string, number> = { yesterday: -1, today: 0, tomorrow: 1 };
 /** A number below this counts seconds, and each three digits more make the unit a thousand times smaller. */
 const SECONDS_MAX = 1e11;
@@ -23,28 +15,19 @@ const WRITTEN = new RegExp(
   [
     /^(?:(?<named>today|yesterday|tomorrow)|(?<date>\d{4}[-/]\d\d[-/]\d\d))?[ ,]*(?:at |t)?/,
     /(?:(?<hour>\d\d?)(?::(?<minute>\d\d?)(?::(?<second>\d\d?(?:[.,]\d*)?))?|(?= *[ap]m)) *(?<half>[ap]m)?)? */,
-    /(?:(?<utc>z|utc|gmt)|(?:utc|gmt)?(?<sign>[+-]|(?<= ))(?<hours>\d\d?):?(?<minutes>\d\d)?(?: [a-z]+)?)?$/,
+    /(?:(?<utc>z|utc|gmt)|(?:utc|gmt)?(?<sign>[+-]|(?<= ))(?<hours>\d\d):?(?<minutes>\d\d)?(?: [a-z]+)?)?$/,
   ]
     .map((part) => part.source)
     .join(""),
 );
-
-function duration(text: string): number | undefined {
-  if (text === "0") return 0;
-  // `1H30M` might mean minutes or months.
-  if (!/^(\d+(\.\d+)? *[a-z]+ *)+$/i.test(text) || /[A-LN-Z].*\dM\b/.test(text)) return undefined;
-  const parts = [...text.matchAll(/([\d.]+) *([a-z]+)/gi)];
-  const unit = (name = ""): number => UNITS.find(([names]) => names.test(name))?.[1] ?? Number.NaN;
-  const sum = parts.reduce((sum, [, count, name]) => sum + Number(count) * unit(name), 0);
-  return Number.isNaN(sum) ? undefined : sum;
-}
 
 /** How long before now `now-1h` or `1h ago` is, in milliseconds. */
 export function beforeNow(typed: string): number | undefined {
   const text = typed.trim();
   if (/^now$/i.test(text)) return 0;
   const [, sign, rest] = /^now *([-+ ]) *(.*)$/i.exec(text) ?? ["", "-", text.replace(/^-|ago$/, "")];
-  const length = duration(rest?.trim() ?? "");
+  const nanos = readDuration(rest ?? "");
+  const length = nanos && nanos / 1e6;
   return length && sign !== "-" ? -length : length;
 }
 

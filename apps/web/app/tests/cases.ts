@@ -3,6 +3,8 @@
 import { readFileSync } from "node:fs";
 
 interface Cases {
+  /** The keys are nanoseconds, or `refused`. */
+  durations: Record<string, string[]>;
   times: { zone: string; now: string; meanings: Record<string, string[]> };
 }
 

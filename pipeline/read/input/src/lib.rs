@@ -1,8 +1,9 @@
 //! Lenient parsers for what people type, the same in the web UI, in the terminal, in all APIs and for agents.
-//! Owns: the spellings of times, durations and ids; scopes; searches by service, operation and duration.
-//! Does not own: keyword searches (vivace-keyword-parser); the clock and the time zone, which are arguments.
+//! Owns: the spellings of times and ids; scopes; searches by service, operation and duration.
+//! Does not own: the grammar of durations (vivace-model); keyword searches (vivace-keyword-parser); the clock and the
+//! time zone, which are arguments.
 //!
-//! The web UI has its own parser of times. `cases.json` tests both.
+//! The web UI has its own parsers of times and durations. `cases.json` tests both sides.
 
 mod duration;
 mod id;
@@ -10,7 +11,7 @@ mod scope;
 mod simple_search;
 mod time;
 
-pub use self::duration::{read_duration, read_seconds_or_duration};
+pub use self::duration::read_seconds_or_duration;
 pub use self::id::{NamedTrace, PastedError, PastedTrace, PrefixError, read_span_id};
 pub use self::scope::{ENVIRONMENT_KEYS, NAMESPACE_KEYS, ResourceScope, ScopeError};
 pub use self::simple_search::{SimpleSearch, SimpleSearchError, narrow};

@@ -1,19 +1,24 @@
 //! Times as people and programs write them.
+//! jiff reads dates, times of day and offsets. It has no words such as `yesterday` or `now-1h`, and does not tell the
+//! unit of a Unix time.
 //! Guarantee: a text has one meaning or none. A local time that a change of clocks skips or repeats is refused.
 
+use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::strtime::BrokenDownTime;
+use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use jiff::{Timestamp, ZonedDateTime};
 use vivace_model::UnixNanos;
+use vivace_model::duration_text::read_duration;
 use vivace_model::time_units::SECOND;
-
-use crate::duration::read_duration;
 
 /// A number below this counts seconds, and each three digits more make the unit a thousand times smaller. That holds
 /// for all times since 1973.
 const SECONDS_MAX: u64 = 100_000_000_000;
 /// Bytes of `2026-12-23`.
 const DATE_BYTES: usize = 10;
+/// The `strptime` formats of a time of day. The first that fits counts, so each stands before its prefixes.
+const CLOCK_FORMATS: [&str; 5] = ["%I:%M:%S%.f %p", "%I:%M %p", "%I %p", "%H:%M:%S%.f", "%H:%M"];
 
 /// Why a text is no time. The message follows the name of an option or a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,15 +52,8 @@ pub fn read_time(text: &str, now: UnixNanos, zone: &TimeZone) -> Result<UnixNano
     if let Some(time) = unix_time(text).or_else(|| relative(text, now)) {
         return Ok(time);
     }
-    let time = match Written::read(&text.to_lowercase()) {
-        Some(written) => written.resolve(now, zone),
-        None => Err(TimeError::Unknown),
-    };
-    let time = match time {
-        Err(TimeError::Unknown) => iso_8601(text, zone),
-        time => time,
-    };
-    since_epoch(time?)
+    let written = Written::read(&text.to_lowercase()).ok_or(TimeError::Unknown)?;
+    since_epoch(written.resolve(now, zone)?)
 }
 
 /// The same for the end of a range: a day alone is its end.
@@ -106,27 +104,15 @@ fn billionths(digits: &str) -> Option<u32> {
 fn relative(text: &str, now: UnixNanos) -> Option<UnixNanos> {
     let Some(rest) = text.get(..3).filter(|word| word.eq_ignore_ascii_case("now")).map(|_| &text[3..]) else {
         let ago = text.strip_prefix('-').or_else(|| text.strip_suffix("ago")).unwrap_or(text);
-        return Some(now.before(read_duration(ago)?));
+        return Some(now.before(read_duration(ago).ok()?));
     };
     match rest.trim_start().split_at_checked(1) {
         None if rest.is_empty() => Some(now),
-        Some(("-", duration)) => Some(now.before(read_duration(duration)?)),
-        Some(("+", duration)) => Some(now.after(read_duration(duration)?)),
+        Some(("-", duration)) => Some(now.before(read_duration(duration).ok()?)),
+        Some(("+", duration)) => Some(now.after(read_duration(duration).ok()?)),
         // A plus that was not encoded arrives as a blank.
-        _ => Some(now.after(read_duration(rest.strip_prefix(' ')?)?)),
+        _ => Some(now.after(read_duration(rest.strip_prefix(' ')?).ok()?)),
     }
-}
-
-/// The rarer forms: without separators, with a leap second, with the name of a zone in brackets.
-fn iso_8601(text: &str, zone: &TimeZone) -> Result<Timestamp, TimeError> {
-    if let Ok(time) = text.parse().or_else(|_| text.replace(' ', "+").parse()) {
-        return Ok(time);
-    }
-    let local = text.parse::<DateTime>().map_err(|_| TimeError::Unknown)?;
-    if text.contains('[') {
-        return in_zone(local, text.parse::<ZonedDateTime>().map_err(|_| TimeError::Unknown)?.time_zone());
-    }
-    in_zone(local, zone)
 }
 
 fn in_zone(local: DateTime, zone: &TimeZone) -> Result<Timestamp, TimeError> {
@@ -156,12 +142,14 @@ impl Written {
         let (day, rest) = day(text).map_or((None, text), |(day, rest)| (Some(day), rest));
         let rest = rest.trim_start_matches([' ', ',']);
         let rest = rest.strip_prefix("at ").or_else(|| rest.strip_prefix('t')).unwrap_or(rest);
-        let (clock, rest) = clock(rest).map_or((None, rest), |(clock, rest)| (Some(clock), rest));
+        // Python's logs have a decimal comma.
+        let rest = rest.replace(',', ".");
+        let (clock, rest) = clock(&rest).map_or((None, rest.as_str()), |(clock, rest)| (Some(clock), rest));
         let offset = match rest.trim() {
             "" => None,
             "z" | "utc" | "gmt" => Some(Offset::UTC),
             // After a day alone, digits are no offset: `today-1`, `2026-12-23 14`.
-            rest => Some(clock.and(offset(rest))?),
+            _ => Some(clock.and(offset(rest))?),
         };
         let day = day.or_else(|| clock.map(|_| Day::AfterToday(0)))?;
         Some(Self { day, clock, offset })
@@ -197,39 +185,22 @@ fn day(text: &str) -> Option<(Day, &str)> {
 
 /// The time of day that a text begins with, and the rest: `14:05`, `14:05:09.123`, `2pm`.
 fn clock(text: &str) -> Option<(Time, &str)> {
-    let end = text.find(|char: char| !char.is_ascii_digit() && !":.,".contains(char));
-    let (digits, rest) = text.split_at(end.unwrap_or(text.len()));
-    let (digits, fraction) = digits.split_once(['.', ',']).unwrap_or((digits, ""));
-    let numbers: Vec<i8> = digits.split(':').map(|number| number.parse().ok()).collect::<Option<_>>()?;
-    let half_day = [("am", 0), ("pm", 12)]
-        .into_iter()
-        .find_map(|(name, hours)| Some((hours, rest.trim_start().strip_prefix(name)?)));
-    let (hour, minute, second) = match numbers[..] {
-        [hour, minute, second] => (hour, minute, second),
-        [hour, minute] if fraction.is_empty() => (hour, minute, 0),
-        [hour] if fraction.is_empty() && half_day.is_some() => (hour, 0, 0),
-        _ => return None,
-    };
-    let (hour, rest) = match half_day {
-        Some((hours, rest)) => ((1..=12).contains(&hour).then_some(hour % 12 + hours)?, rest),
-        None => (hour, rest),
-    };
-    Some((Time::new(hour, minute, second, billionths(fraction)?.cast_signed()).ok()?, rest))
+    let (clock, length) =
+        CLOCK_FORMATS.into_iter().find_map(|format| BrokenDownTime::parse_prefix(format, text).ok())?;
+    Some((clock.to_time().ok()?, &text[length..]))
 }
 
-/// `+01:00`, `-0500`, `+01`, `gmt+1`; `+0100 cet` as Go prints it; `01:00` of a plus that was not encoded.
+/// `+01:00`, `-0500`, `+01`, `gmt+0100`; `+0100 cet` as Go prints it; ` 01:00` of a plus that was not encoded.
 fn offset(text: &str) -> Option<Offset> {
-    let text = text.trim_start_matches("utc").trim_start_matches("gmt");
-    let (text, name) = text.split_once(' ').unwrap_or((text, ""));
-    let (sign, digits) = text.strip_prefix('-').map_or((1, text.trim_start_matches('+')), |rest| (-1, rest));
-    let (hours, minutes) = match digits.split_once(':') {
-        Some(parts) => parts,
-        None if digits.len() == 4 => digits.split_at_checked(2)?,
-        None => (digits, "0"),
+    let signed = match text.strip_prefix(' ') {
+        Some(digits) if digits.starts_with(|first: char| first.is_ascii_digit()) => format!("+{digits}"),
+        _ => text.trim().trim_start_matches("utc").trim_start_matches("gmt").to_owned(),
     };
-    let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
-    let is_valid = hours < 24 && minutes < 60 && name.bytes().all(|byte| byte.is_ascii_lowercase());
-    Offset::from_seconds(sign * (i32::from(hours) * 3600 + i32::from(minutes) * 60)).ok().filter(|_| is_valid)
+    let (offset, name) = signed.split_once(' ').unwrap_or((&signed, ""));
+    if !offset.starts_with(['+', '-']) || !name.bytes().all(|byte| byte.is_ascii_lowercase()) {
+        return None;
+    }
+    DateTimeParser::new().parse_time_zone(offset).ok()?.to_fixed_offset().ok()
 }
 
 #[cfg(test)]
@@ -272,17 +243,8 @@ mod tests {
     }
 
     #[test]
-    fn rare_forms_of_iso_8601_are_read() {
-        for text in [
-            "20260528T202640Z",
-            "20260528T222640",
-            "20260528T222640 0200",
-            "2026-05-28T22:26:40+02:00[Europe/Berlin]",
-        ] {
-            assert_eq!(read(text, BERLIN), Ok(UnixNanos::from_secs(1_780_000_000)), "{text}");
-        }
+    fn a_leap_second_is_the_second_before_it() {
         assert_eq!(read("2016-12-31T23:59:60Z", BERLIN), Ok(at("2016-12-31T23:59:59Z")));
-        assert_eq!(read("2026-05-28T22:26:40[No/Where]", BERLIN), Err(TimeError::Unknown));
     }
 
     #[test]

@@ -8,12 +8,12 @@ import { explain } from "../api/explain";
 import type { Explanation, Side } from "../api/types";
 import { isExplained, unresolved } from "../box/check";
 import { Durations } from "../charts/Heatmap";
+import { readDuration } from "../duration";
 import { about, aboutCount, describeSample } from "../estimate";
 import { millis, percent, period } from "../format";
 import { Culprits } from "../health/Culprits";
 import { IncidentHeader } from "../incident/Incident";
 import { createLoad, type Load } from "../load";
-import { nanosOf } from "../query/slow";
 import { SaveView } from "../saved/SaveView";
 import { withoutScope } from "../scope";
 import { Filters } from "../search/Filters";
@@ -197,7 +197,7 @@ function withBaseline({ range, baseline }: Answered): Range {
 function Answer(props: { answer: Answered }): JSX.Element {
   const { answer } = props;
   const low = answer.minDurationMs && answer.minDurationMs * 1e6;
-  const high = nanosOf(answer.question.maxDuration);
+  const high = readDuration(answer.question.maxDuration ?? "") || undefined;
   return (
     <>
       <Partial message={answer.message} />

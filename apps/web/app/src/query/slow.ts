@@ -13,12 +13,6 @@ export function durationLiteral(nanos: number): string {
   return `${Number(Number((nanos / size).toPrecision(3)).toFixed(3))}${unit}`;
 }
 
-/** The reverse of `durationLiteral`. */
-export function nanosOf(literal: string | undefined): number | undefined {
-  const [, number, unit = ""] = /^([\d.]+)([a-z]+)$/.exec(literal ?? "") ?? [];
-  return Number(number) * (UNITS[unit] ?? 0) || undefined;
-}
-
 /** Rounded down to two digits. */
 function literal(nanos: number): string {
   const step = 10 ** Math.max(Math.floor(Math.log10(nanos)) - 1, 0);
