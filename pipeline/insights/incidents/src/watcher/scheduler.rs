@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use reqwest::Url;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 use vivace_endpoint::api::Api;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_runtime::Readiness;
@@ -63,11 +63,13 @@ impl Watcher {
 
     /// Runs until it is dropped.
     pub async fn run(mut self) {
+        sleep(TURN_EVERY).await;
+
         let api = &self.shared.api;
         let store = &IncidentStores::of(api).records;
         self.shared.note(Box::pin(old_journal::import(store, api.engine.has_tenants(), api.now())).await);
 
-        let mut ticks = interval_at(Instant::now() + TURN_EVERY, TURN_EVERY);
+        let mut ticks = interval(TURN_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut turns = FuturesUnordered::new();
         let mut sweep = None;
