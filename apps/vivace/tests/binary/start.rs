@@ -117,7 +117,7 @@ fn refusing_store() -> [(&'static str, String); 5] {
 fn no_command_creates_a_mistyped_folder_silently() {
     let parent = tempfile::tempdir().unwrap();
     let data = parent.path().join("mistyped");
-    let run = |command: &str| vivace(&data).args(command.split(' ')).output().unwrap();
+    let run = |command: &str| crate::running::vivace(&data).args(command.split(' ')).output().unwrap();
     for command in [
         "audit",
         "blocks",

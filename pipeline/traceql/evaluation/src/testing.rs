@@ -6,7 +6,6 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Float64Type, Int32Type, Int64Type};
 use prost::Message;
 use vivace_model::TenantId;
-use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test, TraceRuns};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::search::Kind;
@@ -101,7 +100,7 @@ pub(crate) fn batch(spans: &[TestSpan], promoted: bool) -> RecordBatch {
     let mut block = OpenBlock::new(TenantId::default(), &config);
     let appended = block.append(&message(spans).encode_to_vec(), &mut DuplicateFilter::new(1));
     assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
-    block.seal(BlockLayout::ByTime).batches().remove(0)
+    block.seal().batches().remove(0)
 }
 
 pub(crate) fn runs(batch: &RecordBatch) -> TraceRuns {

@@ -5,7 +5,6 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use vivace_digest::samples::{TIERS, is_drawn};
 use vivace_model::ErrorKind;
-use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, TracesKind};
 use vivace_proto::otlp::common::KeyValue;
@@ -50,8 +49,8 @@ fn span(trace: u8, number: u8, parent: u8, name: &str, attributes: Vec<KeyValue>
     }
 }
 
-fn seal(spans: Vec<Span>, config: &BlockConfig, layout: BlockLayout) -> SealedBlock {
-    sealed(&traces_data(spans), config, layout)
+fn seal(spans: Vec<Span>, config: &BlockConfig) -> SealedBlock {
+    sealed(&traces_data(spans), config)
 }
 
 impl Rig {
@@ -75,7 +74,7 @@ impl Rig {
     }
 
     async fn list_spans(&self, spans: Vec<Span>) -> BlockMeta {
-        self.list(&seal(spans, &BlockConfig::default(), ByTime)).await
+        self.list(&seal(spans, &BlockConfig::default())).await
     }
 
     fn redactor(&self) -> Redactor {
@@ -158,7 +157,7 @@ fn spans_of(traces: &[Vec<RandomSpan>]) -> Vec<(u8, Span)> {
 fn search(query: &str, spans: Vec<Span>) -> BTreeSet<[u8; 16]> {
     let kind = Some(Kind::Traces(TracesKind { limit: u32::MAX, spans_max: 1 }));
     let plan = ScanPlan::new(&Search { query: query.into(), kind, ..Search::default() }).unwrap();
-    let [batch] = &seal(spans, &BlockConfig::default(), ById).batches()[..] else { panic!("one row group") };
+    let [batch] = &seal(spans, &BlockConfig::default()).batches()[..] else { panic!("one row group") };
 
     let runs = trace_runs(batch).unwrap();
     let selected = plan.select(&Spans::new(batch, &runs)).unwrap().remove(0);
@@ -181,10 +180,10 @@ proptest! {
         runtime.block_on(async {
             let rig = Rig::new();
             let config = BlockConfig { row_group_rows_max, ..BlockConfig::default() };
-            for (block, (partition, layout)) in (0..).zip([(0, ByTime), (0, ById), (1, ByTime), (1, ByTime)]) {
+            for (block, partition) in (0..).zip([0, 0, 1, 1]) {
                 let own: Vec<_> = spans.iter().filter(|(of, _)| *of == block).map(|(_, span)| span.clone()).collect();
                 if !own.is_empty() {
-                    rig.list_in(Partition(partition), &seal(own, &config, layout)).await;
+                    rig.list_in(Partition(partition), &seal(own, &config)).await;
                 }
             }
 
@@ -221,7 +220,7 @@ async fn no_stored_sample_keeps_a_redacted_trace() {
 async fn no_file_keeps_a_key_or_value_that_only_the_trace_had() {
     // With 3 other spans, a merge rewrites the row group; with 20,000 it copies all but one of ten.
     let config = BlockConfig { slice_rows: 2_000, ..BlockConfig::default() };
-    for (layout, others) in [(ById, 3), (ByTime, 3), (ByTime, 20_000_u32)] {
+    for others in [3, 20_000_u32] {
         let other = |number: u32| Span {
             span_id: u64::from(number + 1).to_be_bytes().to_vec(),
             ..span(2 + (number % 200) as u8, 1, 0, "other", vec![attribute("user", "another")])
@@ -233,8 +232,7 @@ async fn no_file_keeps_a_key_or_value_that_only_the_trace_had() {
         let spans = (0..others).map(other).chain((1..=50).map(secret)).collect();
 
         let rig = Rig::new();
-        vivace_ledger::LayoutFile::new(Arc::clone(&rig.bucket.store)).write(layout).await.unwrap();
-        rig.list(&seal(spans, &config, layout)).await;
+        rig.list(&seal(spans, &config)).await;
         assert_eq!(rig.files_with_secret().await.len(), 1);
 
         let redactor = Redactor::new(rig.bucket.clone(), config.clone(), RedactLimits::default());

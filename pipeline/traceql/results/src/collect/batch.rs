@@ -319,7 +319,6 @@ mod tests {
     use arrow::datatypes::Int32Type;
     use prost::Message;
     use vivace_model::TenantId;
-    use vivace_model::block::BlockLayout;
     use vivace_model::schema::NAME;
     use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
     use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
@@ -350,7 +349,7 @@ mod tests {
         let appended =
             block.append(&TracesData { resource_spans }.encode_to_vec(), &mut DuplicateFilter::new(1));
         assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
-        block.seal(BlockLayout::ByTime).batches().remove(0)
+        block.seal().batches().remove(0)
     }
 
     fn runs(batch: &RecordBatch) -> TraceRuns {

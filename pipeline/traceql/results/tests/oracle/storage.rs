@@ -2,7 +2,6 @@
 
 use proptest::prelude::*;
 use proptest::sample::select;
-use vivace_model::block::BlockLayout;
 use vivace_spans::BlockConfig;
 
 use crate::blocks::{open, spans};
@@ -35,7 +34,7 @@ impl Storage {
             ..BlockConfig::default()
         };
         let block = open(spans, &config);
-        if self.sealed { Block::Sealed(block.seal(BlockLayout::ByTime)) } else { Block::Open(block) }
+        if self.sealed { Block::Sealed(block.seal()) } else { Block::Open(block) }
     }
 }
 

@@ -13,7 +13,6 @@ use arrow::compute::take_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockReader, BlockScan, PinnedGroup};
 use vivace_memory::Governor;
-use vivace_model::block::BlockLayout;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{IndirectSort, UnixNanos, WorkBudget};
@@ -235,7 +234,7 @@ impl ScanUnit {
 
     /// Whether it is a row group of a block that is divided by time, and not by trace id.
     pub(crate) fn is_slice_of_time(&self) -> bool {
-        matches!(self, Self::RowGroup(block, _) if block.scan.layout() == BlockLayout::ByTime)
+        matches!(self, Self::RowGroup(block, _) if block.scan.has_time_slices())
     }
 
     pub(crate) const fn is_recent(&self) -> bool {

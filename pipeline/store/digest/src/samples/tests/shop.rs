@@ -10,7 +10,7 @@ use prost::Message;
 use vivace_block::{BlockReader, write_block};
 use vivace_compaction::{Compaction, CompactionInput, CompactionLimits, compact};
 use vivace_ledger::BlockMeta;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::schema::NESTED_SET_PARENT;
 use vivace_model::time_units::SECOND;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
@@ -109,7 +109,7 @@ impl Shop {
         let appended = open.append(&traces.encode_to_vec(), &mut DuplicateFilter::new(1));
         assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
 
-        let sealed = open.seal(BlockLayout::ByTime);
+        let sealed = open.seal();
         let file = write_block(&sealed, &description(), &self.config).unwrap();
         let block = BlockMeta::new(self.next_id(), 0, description(), sealed.stats, file.len() as u64);
         self.store.put(&block.path(), file.into()).await.unwrap();
@@ -141,9 +141,7 @@ impl Shop {
                 .collect(),
             description: description(),
             config: self.config.clone(),
-            layout: BlockLayout::ByTime,
             limits: CompactionLimits {
-                input_rows_max: 1 << 20,
                 trace_rows_max: 1 << 20,
                 group_bytes_max: usize::MAX,
                 file_bytes_max: u64::MAX,

@@ -10,7 +10,7 @@ use vivace_block::{BlockReader, write_block};
 use vivace_doubles::store::{Faults, FaultyStore};
 use vivace_ledger::{BlockMeta, Chain, EntryBody, PartitionState, Proposal};
 use vivace_memory::Governor;
-use vivace_model::block::{BlockDescription, BlockLayout};
+use vivace_model::block::BlockDescription;
 use vivace_model::time_units::DAY;
 use vivace_model::{
     BlockId, Clock, ManualClock, Offset, OffsetRange, Partition, Random, Sharding, TenantId, UnixNanos,
@@ -103,7 +103,7 @@ impl Bucket {
         let config = BlockConfig::default();
         let mut open = OpenBlock::new(self.tenant.clone(), &config);
         open.append(&traces_data(spans.to_vec()).encode_to_vec(), &mut DuplicateFilter::new(1));
-        let sealed = open.seal(BlockLayout::ByTime);
+        let sealed = open.seal();
 
         let created = self.clock.now();
         let partition = Partition(partition as u32);
