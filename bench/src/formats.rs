@@ -10,12 +10,14 @@ mod zipkin;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use clap::Args;
 use prost::Message;
 use vivace_integration_tests::free_port;
+use vivace_model::duration_text::{format_duration, read_duration};
 use vivace_model::{Clock, SystemClock};
 use vivace_proto::otlp::collector::trace::ExportTraceServiceRequest;
 use vivace_proto::otlp::trace::ResourceSpans;
@@ -85,8 +87,8 @@ pub struct Formats {
     #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(1..))]
     udp_rate: u32,
     /// The age at which the server seals a block.
-    #[arg(long, default_value = "5s")]
-    block_age: humantime::Duration,
+    #[arg(long, default_value = "5s", value_parser = read_duration)]
+    block_age: Duration,
 }
 
 impl Formats {
@@ -116,7 +118,7 @@ impl Formats {
     /// From the first request until all spans are in listed blocks.
     async fn cpu_seconds(&self, format: &Format, requests: &[Request], spans: usize) -> Result<f64> {
         fresh(&self.data)?;
-        let (port, mut settings) = (free_port()?, settings(&self.block_age.to_string()));
+        let (port, mut settings) = (free_port()?, settings(&format_duration(self.block_age)));
         settings.push((format!("VIVACE_DISTRIBUTOR_{}_LISTEN", format.port), format!("127.0.0.1:{port}")));
         let server = Server::start(&self.binary, &self.data, &settings).await?;
         let before = server.cpu()?.total();

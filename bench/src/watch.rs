@@ -25,10 +25,10 @@ pub struct Watch {
     #[command(flatten)]
     servers: ServerPair,
     /// The time before now whose spans are sent at full speed.
-    #[arg(long, default_value = "90m", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "90m", value_parser = vivace_model::duration_text::read_duration)]
     history: Duration,
     /// The time that is measured. A calm system gets a full look every five minutes.
-    #[arg(long, default_value = "10m", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "10m", value_parser = vivace_model::duration_text::read_duration)]
     duration: Duration,
 }
 

@@ -5,12 +5,12 @@
 mod checks;
 
 use std::process::ExitCode;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
 use serde_json::json;
-use vivace_model::{Clock, Secret, SystemClock, UnixNanos};
+use vivace_model::{Clock, Secret, SystemClock};
 
 use self::checks::{Both, Row, Verdict};
 use super::api::{Api, QUERY_API, TEMPO_API, parse_address};
@@ -86,10 +86,9 @@ pub async fn run(arguments: Arguments) -> Result<ExitCode> {
         crate::print(&response::json(&json!({"questions": rows, "conclusion": conclusion})))?;
         return Ok(ExitCode::from(code));
     }
-    let time = |seconds| {
-        humantime::format_rfc3339_seconds(UNIX_EPOCH + UnixNanos::from_secs(seconds).since(UnixNanos(0)))
-    };
-    let title = format!("from {} to {}", time(both.seconds.start), time(both.seconds.end));
+    let start = jiff::Timestamp::from_second(both.seconds.start.cast_signed())?;
+    let end = jiff::Timestamp::from_second(both.seconds.end.cast_signed())?;
+    let title = format!("from {start} to {end}");
     crate::print(&format!("{}\n{conclusion}\n", table(&title, &rows, Terminal::of_stdout())))?;
     Ok(ExitCode::from(code))
 }

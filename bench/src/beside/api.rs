@@ -1,7 +1,6 @@
 //! The same lookups and searches in the HTTP APIs of Tempo and of Jaeger.
 
 use std::ops::Range;
-use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -10,6 +9,10 @@ use vivace_proto::otlp::trace::TracesData;
 
 /// Traces that a search asks for.
 const LIMIT: &str = "20";
+
+fn rfc_3339(seconds: u64) -> String {
+    jiff::Timestamp::from_second(seconds.cast_signed()).expect("benchmarks run in the present").to_string()
+}
 
 /// An HTTP API for traces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,10 +132,7 @@ impl Client {
                     "query.startTimeMax",
                     "query.searchDepth",
                 ];
-                let time = |seconds| {
-                    humantime::format_rfc3339(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
-                };
-                ("v3/trace-summaries", "summaries", jaeger(names, time))
+                ("v3/trace-summaries", "summaries", jaeger(names, rfc_3339))
             }
         };
         let answer = self.http.get(&format!("/api/{path}")).query(&parameters).send().await?;

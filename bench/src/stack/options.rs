@@ -40,7 +40,7 @@ pub struct Stack {
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..))]
     pub(super) partitions: u32,
     /// Delay of each request to the store.
-    #[arg(long, default_value = "30ms", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "30ms", value_parser = vivace_model::duration_text::read_duration)]
     pub(super) delay: Duration,
     /// Let the proxy answer the reads of queriers from files, so that MinIO takes no CPU time from them.
     #[arg(long)]

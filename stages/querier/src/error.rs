@@ -9,6 +9,7 @@ use vivace_digest::DigestError;
 use vivace_job::InvalidJob;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
+use vivace_model::duration_text::format_duration;
 use vivace_model::{ErrorKind, Partition, WorkEnd, causes};
 use vivace_proto::internal::{BLOCK_METADATA, out_of_time};
 use vivace_runtime::{Injected, Panicked};
@@ -101,7 +102,7 @@ pub enum JobError {
     /// The job needs more processor time than allowed.
     #[error(
         "the query needs more than {} of processor time in one job (VIVACE_QUERIER_JOB_CPU_MAX): narrow its time or its conditions, or use fewer regular expressions",
-        humantime::format_duration(*cpu_max)
+        format_duration(*cpu_max)
     )]
     OutOfTime {
         /// The processor time that one job may use.

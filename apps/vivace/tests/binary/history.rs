@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 use std::process::Output;
-use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
 use vivace_model::{Clock, SystemClock};
@@ -37,7 +36,7 @@ async fn the_comparison_shows_what_only_history_has() {
     let first = SystemClock.now().as_secs() - 1800;
     let old = Running::start(&mut vivace(old_data.path())).await;
     let url = format!("http://{}", old.ports()["http"].address);
-    let until = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(first + 600));
+    let until = jiff::Timestamp::from_second((first + 600).cast_signed()).unwrap();
     let mut command = vivace(data.path());
     command.env("VIVACE_QUERY_FRONTEND_HISTORY_URL", &url);
     let new = Running::start(command.env("VIVACE_QUERY_FRONTEND_HISTORY_UNTIL", until.to_string())).await;

@@ -56,7 +56,7 @@ pub struct Month {
     #[arg(long, default_value_t = 3_840_000, value_parser = value_parser!(u64).range(1..))]
     pub(super) ingest_spans: u64,
     /// Delay of each request to the bucket.
-    #[arg(long, default_value = "30ms", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "30ms", value_parser = vivace_model::duration_text::read_duration)]
     delay: Duration,
     /// A setting for all processes of Vivace, as NAME=VALUE.
     #[arg(long = "set", value_name = "SETTING", value_parser = setting)]

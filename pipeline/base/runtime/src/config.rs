@@ -294,9 +294,6 @@ fn read<T: DeserializeOwned>(pairs: &[Pair]) -> Result<T, String> {
                 "invalid float literal" => "expected a number".to_owned(),
                 "provided string was not `true` or `false`" => "expected true or false".to_owned(),
                 "invalid socket address syntax" => "expected a port, or IP:port".to_owned(),
-                text if text.ends_with("expected a duration") => {
-                    "expected a duration with its unit, such as 30s, 2h or 14days".to_owned()
-                }
                 text => text.to_owned(),
             }
         }

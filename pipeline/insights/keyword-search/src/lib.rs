@@ -150,11 +150,8 @@ impl TypedSearch<'_> {
         };
         let length = range.map(|range| now.since(range.bounds(now).start));
 
-        // Clients of 0.6 send no zone, and know only the length.
         if let Some(named) = words.range.as_ref().filter(|_| start.is_some() && self.zone.is_none()) {
-            let open_end =
-                if end.is_some() { ", and a client older than 0.7 searches on until now" } else { "" };
-            words.notes.push(format!("\"{named}\" was read in UTC{open_end}"));
+            words.notes.push(format!("\"{named}\" was read in UTC"));
         }
 
         Resolution {

@@ -144,10 +144,7 @@ async fn a_client_without_a_zone_gets_a_length_that_covers_the_day_and_a_note() 
     let answer = resolve(&shop(Config::default()).await, "yesterday", "").await;
 
     assert_eq!(answer["lastSeconds"], 86_400 + NOW.as_secs() % 86_400);
-    assert_eq!(
-        answer["note"],
-        "\"yesterday\" was read in UTC, and a client older than 0.7 searches on until now"
-    );
+    assert_eq!(answer["note"], "\"yesterday\" was read in UTC");
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ mod version;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use reqwest::StatusCode;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -119,7 +119,8 @@ impl RemoteSource {
             FAILURES.note(StatusCode::BAD_GATEWAY.as_u16(), &error.reason);
         }
 
-        let until = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(self.until.0));
+        let until = jiff::Timestamp::from_second(self.until.as_secs().cast_signed())
+            .expect("64 bits end in the year 2554");
         let message = format!("the answer for times before {until} is incomplete: {}", error.reason);
         RemoteGap { cause: error.cause, message }
     }

@@ -15,7 +15,7 @@ enum Backend {
 #[serde(deny_unknown_fields, default)]
 struct Config {
     backend: Backend,
-    #[serde(with = "humantime_serde")]
+    #[serde(with = "vivace_model::duration_text")]
     block_age_max: Duration,
     block_rows_max: u32,
     ratio: f64,

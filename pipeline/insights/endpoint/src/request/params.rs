@@ -7,8 +7,9 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::Uri;
 use jiff::tz::TimeZone;
-use vivace_input::{read_duration, read_time};
+use vivace_input::read_time;
 use vivace_model::UnixNanos;
+use vivace_model::duration_text::read_duration;
 use vivace_query::QueryError;
 use vivace_traceql_evaluation::TraceOrder;
 
@@ -102,7 +103,7 @@ impl RawParameter {
 
     /// A duration with its unit.
     pub fn duration(&self) -> Parsed<Option<Duration>> {
-        self.parse("a duration such as 1h30m or 250ms", read_duration)
+        self.parse("a duration such as 1h30m or 250ms", |text| read_duration(text).ok())
     }
 
     /// A time, which may be relative to `now`.

@@ -111,8 +111,7 @@ fn recent(
 
 /// Seconds, or a duration with its unit.
 fn length(since: &RawParameter) -> Parsed<Option<Duration>> {
-    let seconds = since.text.as_deref().and_then(read_seconds_or_duration);
-    seconds.map_or_else(|| since.duration(), |length| Ok(Some(length)))
+    since.parse("a duration such as 1h30m or 250ms", |text| read_seconds_or_duration(text).ok())
 }
 
 #[cfg(test)]

@@ -153,7 +153,7 @@ pub struct Step(pub u64);
 impl FromParameter for Parsed<Step> {
     fn read(parameter: Parameter, params: &Params) -> Self {
         let nanos = params.raw(parameter.name).parse("seconds or a duration such as 30s", |text| {
-            u64::try_from(read_seconds_or_duration(text)?.as_nanos()).ok().filter(|nanos| *nanos > 0)
+            u64::try_from(read_seconds_or_duration(text).ok()?.as_nanos()).ok().filter(|nanos| *nanos > 0)
         })?;
         Ok(Step(nanos.unwrap_or(0)))
     }

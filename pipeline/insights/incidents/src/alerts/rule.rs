@@ -5,7 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use vivace_api::alerts::AlertRule;
 use vivace_detector::{HOUR, Minute};
-use vivace_input::{ENVIRONMENT_KEYS, ResourceScope, read_duration};
+use vivace_input::{ENVIRONMENT_KEYS, ResourceScope};
+use vivace_model::duration_text::read_duration;
 use vivace_model::nanos;
 use vivace_model::quantity::{duration, exact_duration, percent, significant};
 use vivace_model::time_units::MINUTE;
@@ -261,7 +262,7 @@ impl Measure {
                 (share.filter(|share| (0.0..=1.0).contains(share)), "a percentage such as 5%")
             }
             Self::Percentile(_) => {
-                (read_duration(text).map(|length| nanos(length) as f64), "a duration such as 500ms")
+                (read_duration(text).ok().map(|length| nanos(length) as f64), "a duration such as 500ms")
             }
         };
         value.ok_or_else(|| format!("the threshold of {} must be {expected}, not {text:?}", self.words()))
@@ -279,7 +280,7 @@ impl Direction {
 
 fn window_minutes(text: &str) -> Result<Minute, String> {
     let is_whole = |length: &Duration| nanos(*length).is_multiple_of(MINUTE);
-    let minutes = read_duration(text).filter(is_whole).map(|length| nanos(length) / MINUTE);
+    let minutes = read_duration(text).ok().filter(is_whole).map(|length| nanos(length) / MINUTE);
 
     let minutes = minutes.and_then(|minutes| Minute::try_from(minutes).ok());
     minutes

@@ -19,7 +19,7 @@ use vivace_endpoint::openapi::{Content, Operation};
 use vivace_endpoint::request::writing::{Sender, line, read_body};
 use vivace_endpoint::request::{ApiRequest, params};
 use vivace_endpoint::serving::endpoint::Endpoint;
-use vivace_input::read_duration;
+use vivace_model::duration_text::read_duration;
 use vivace_model::{ErrorCode, TenantId, UnixNanos};
 use vivace_query::QueryError;
 use vivace_summaries::Scope;
@@ -265,7 +265,7 @@ fn period(new: &NewAnswer, now: UnixNanos) -> Result<(u64, Option<u64>), ApiErro
     let start = new.start.as_deref().map_or(Ok(now), |text| params::time("start", text, now))?;
     let end = match (&new.end, new.duration.as_deref().map(read_duration)) {
         (Some(text), None) => params::time("end", text, now)?,
-        (None, Some(Some(duration))) => start.after(duration),
+        (None, Some(Ok(duration))) => start.after(duration),
         _ => return Err(invalid("a mute needs either an end, or a duration such as 2h".into())),
     };
 

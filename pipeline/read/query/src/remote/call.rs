@@ -9,8 +9,8 @@ use reqwest::{Client, RequestBuilder, StatusCode, Url, header};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use vivace_api::{PROTOBUF, REMOTE_HEADER};
-use vivace_input::read_duration;
 use vivace_memory::{MemoryExhausted, Permit};
+use vivace_model::duration_text::read_duration;
 use vivace_model::{ByteSize, TenantId, causes};
 use vivace_runtime::without_echoes;
 
@@ -278,7 +278,7 @@ pub(super) fn refusal(status: StatusCode, body: &[u8]) -> RemoteError {
     let cause = if query_is_at_fault { Cause::Unsupported } else { Cause::Failed };
 
     let range_max =
-        text.split_once("maximum allowed duration of ").and_then(|(_, limit)| read_duration(limit));
+        text.split_once("maximum allowed duration of ").and_then(|(_, limit)| read_duration(limit).ok());
     RemoteError { cause, reason, range_max }
 }
 

@@ -1,6 +1,6 @@
 //! Converts the ids and values of Tempo's responses to those of queriers.
 
-use vivace_input::read_duration;
+use vivace_model::duration_text::read_duration;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{Label, LabelValue};
 use vivace_traceql_syntax::ast::{Attribute, IntrinsicType, Kind, Status, Target};
@@ -31,7 +31,7 @@ pub(super) fn typed_value(attribute: &Attribute, value: Value) -> Value {
 
 /// Reads a duration as Go writes it.
 pub(super) fn parse_duration(text: &str) -> Option<Value> {
-    let nanos = read_duration(text)?.as_nanos();
+    let nanos = read_duration(text).ok()?.as_nanos();
     i64::try_from(nanos).ok().map(Value::Duration)
 }
 

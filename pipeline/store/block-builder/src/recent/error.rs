@@ -6,6 +6,7 @@ use tonic::{Code, Status};
 use vivace_compute::WorkEnd;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
+use vivace_model::duration_text::format_duration;
 use vivace_model::{ErrorKind, Offset, Partition, TenantError, causes};
 use vivace_spans::ColumnError;
 use vivace_traceql_evaluation::EvalError;
@@ -65,7 +66,7 @@ impl From<RecentError> for Status {
             RecentError::Search(EvalError::Ended(WorkEnd::OutOfTime { cpu_max })) => {
                 return vivace_proto::internal::out_of_time(format!(
                     "the query needs more than {} of processor time for the recent data of a partition (VIVACE_INGESTER_ANSWER_CPU_MAX): narrow its conditions, or use fewer regular expressions",
-                    humantime::format_duration(*cpu_max)
+                    format_duration(*cpu_max)
                 ));
             }
             RecentError::Search(EvalError::Ended(WorkEnd::Cancelled)) => Code::Cancelled,

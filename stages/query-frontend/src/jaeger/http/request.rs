@@ -9,8 +9,8 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use vivace_endpoint::api::Api;
 use vivace_endpoint::request::params::Params;
-use vivace_input::read_duration;
 use vivace_model::UnixNanos;
+use vivace_model::duration_text::read_duration;
 use vivace_query::QueryError;
 
 use crate::jaeger::context::Context;
@@ -71,12 +71,15 @@ impl Request {
 
     /// A duration in Go's format; 0 if it is not given.
     pub(super) fn duration(&self, name: &str) -> Result<Duration, QueryError> {
-        Ok(self.parsed(name, "a duration such as 1.2s, 100ms or 500us", read_duration)?.unwrap_or_default())
+        let duration =
+            self.parsed(name, "a duration such as 1.2s, 100ms or 500us", |text| read_duration(text).ok())?;
+        Ok(duration.unwrap_or_default())
     }
 
     /// Milliseconds, or a duration in Go's format.
     pub(super) fn millis(&self, name: &str) -> Result<Option<Duration>, QueryError> {
-        let parse = |text: &str| text.parse().ok().map(Duration::from_millis).or_else(|| read_duration(text));
+        let parse =
+            |text: &str| text.parse().ok().map(Duration::from_millis).or_else(|| read_duration(text).ok());
         self.parsed(name, "milliseconds", parse)
     }
 

@@ -135,7 +135,7 @@ impl Steps {
 /// Nanoseconds. A plain number is seconds.
 fn step(text: &str, range: &Range<UnixNanos>) -> Result<u64, QueryError> {
     let least = range.end.since(range.start) / POINTS_MAX;
-    let step = vivace_input::read_seconds_or_duration(text);
+    let step = vivace_input::read_seconds_or_duration(text).ok();
     let step = step.filter(|step| *step >= least && !step.is_zero());
     step.and_then(|step| u64::try_from(step.as_nanos()).ok()).ok_or_else(|| {
         let least = go_duration(Duration::from_secs(least.as_secs_f64().ceil() as u64));

@@ -2,8 +2,8 @@
 
 use vivace_api::resolve::Grouping;
 use vivace_api::table::{Column, ColumnKind, Row};
-use vivace_input::read_duration;
 use vivace_model::counted;
+use vivace_model::duration_text::read_duration;
 use vivace_query::{ESTIMATED, QueryError};
 use vivace_suggestions::QueryOutcome;
 use vivace_summaries::llm::LlmMapping;
@@ -75,8 +75,7 @@ fn request(call: &Call, spans: Pipeline) -> Result<TableRequest, QueryError> {
     let sort = arguments.text(SORT).unwrap_or(&words.sort);
     let key = sort.trim_end_matches(" asc").trim_end_matches(" desc");
     let target = arguments.text(TARGET).map(|text| {
-        read_duration(text)
-            .ok_or_else(|| QueryError::Invalid("target must be a duration such as 300ms".into()))
+        read_duration(text).map_err(|_| QueryError::Invalid("target must be a duration such as 300ms".into()))
     });
 
     Ok(TableRequest {

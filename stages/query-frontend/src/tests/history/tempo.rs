@@ -33,7 +33,9 @@ async fn metrics(
     Query(asked): Parameters,
 ) -> Result<Json<Value>, (StatusCode, String)> {
     let [start, end] = ["start", "end"].map(|name| asked[name].parse::<u64>().unwrap());
-    let step = asked.get("step").map(|step| humantime::parse_duration(step).unwrap().as_nanos() as u64);
+    let step = asked
+        .get("step")
+        .map(|step| vivace_model::duration_text::read_duration(step).unwrap().as_nanos() as u64);
     if end - start > 1800 * S {
         let text = "metrics query time range exceeds the maximum allowed duration of 30m0s";
         return Err((StatusCode::BAD_REQUEST, text.into()));

@@ -56,7 +56,7 @@ impl Operand {
         };
 
         let value = match value_type {
-            Some(IntrinsicType::Duration) if is_search => duration(&lower_case)?,
+            Some(IntrinsicType::Duration) if is_search => duration(text.trim())?,
             // A number stays without a unit. The suggestion that adds one says why.
             Some(IntrinsicType::Duration) => read_constant(&lower_case).filter(Literal::is_number)?,
             Some(IntrinsicType::Status) => return status(op, &lower_case, purpose, names),

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
-use vivace_input::read_duration;
+use vivace_model::duration_text::read_duration;
 use vivace_traceql_syntax::ast::Literal;
 
 /// A string in any kind of quotes. Word processors and chats replace them, and not always in pairs.
@@ -70,27 +70,16 @@ pub(super) fn duration(text: &str) -> Option<Literal> {
         return None;
     }
 
-    let unit = unit.trim().to_lowercase();
-    let short_unit = match unit.strip_suffix('s').unwrap_or(&unit) {
-        _ if unit.is_empty() => "ms",
-        "nano" | "nanosecond" => "ns",
-        "micro" | "microsecond" => "us",
-        "milli" | "millisecond" | "msec" => "ms",
-        "sec" | "second" => "s",
-        "min" | "minute" => "m",
-        "hr" | "hour" => "h",
-        _ => &unit,
-    };
-
-    let nanos = read_duration(&format!("{}{short_unit}", number.replace(',', ".")))?.as_nanos();
+    let unit = if unit.trim().is_empty() { "ms" } else { unit };
+    let nanos = read_duration(&format!("{}{unit}", number.replace(',', "."))).ok()?.as_nanos();
     nanos.try_into().ok().map(Literal::Duration)
 }
 
 /// A number, a duration with its unit, `true` or `false`.
 #[must_use]
 pub fn read_constant(text: &str) -> Option<Literal> {
-    let text = text.to_lowercase();
-    number_or_bool(&text).or_else(|| duration(&text).filter(|_| text.ends_with(char::is_alphabetic)))
+    number_or_bool(&text.to_lowercase())
+        .or_else(|| duration(text).filter(|_| text.ends_with(char::is_alphabetic)))
 }
 
 /// The constants that a value may be, the likeliest first. Programs send `17` and `true` as strings, too.

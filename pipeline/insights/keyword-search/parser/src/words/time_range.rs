@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use regex::{Captures, Regex};
-use vivace_input::{TimeError, read_duration, read_end, read_time};
+use vivace_input::{TimeError, read_end, read_time};
 use vivace_model::UnixNanos;
-use vivace_model::duration_text::format_duration;
+use vivace_model::duration_text::{format_duration, read_duration};
 
 use super::WordsError;
 use super::syntax::regex;
@@ -27,6 +27,7 @@ const CLOCK: &str = concat!(
 const LENGTH: &str = r"(?:[0-9][0-9.]*\s*[a-z]+(?:[0-9]+[a-z]+)*)";
 const UNIX_TIME: &str = "(?:1[0-9]{9}(?:[0-9]{3}){0,3})";
 
+static MONTH_UNIT: LazyLock<Regex> = LazyLock::new(|| regex(r"(?:^|[0-9]\s*)M(?:$|[^a-zA-Z])"));
 static LEADING_DAY: LazyLock<Regex> = LazyLock::new(|| regex(&format!("^{DAY}")));
 static ONLY_DAY: LazyLock<Regex> = LazyLock::new(|| regex(&format!(r"^{DAY}\s*(?:z|utc|gmt)?$")));
 static ENDS_WITH_OFFSET: LazyLock<Regex> =
@@ -40,7 +41,7 @@ pub struct NamedRange {
     pub(super) extent: Extent,
 }
 
-/// Its times are in lower case.
+/// Its times are in lower case, unless they count months.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Extent {
     Last(Duration),
@@ -82,7 +83,7 @@ pub(super) fn patterns() -> [String; 3] {
 
     let two_times = format!(r"(?<start>{time})(?:(?<hyphen>-)|\s*(?:to|until|and|-)\s*)(?<end>{time})");
     [
-        r"((?:last|past)\s+(?<count>[1-9][0-9]{0,3})?\s*(?<unit>m|h|d)(?:ins?|inutes?|ours?|ays?)?)"
+        r"((?:last|past)\s+(?<count>[1-9][0-9]{0,3})?\s*(?<unit>m(?:ins?|inutes?)?|h(?:ours?)?|d(?:ays?)?))"
             .to_owned(),
         format!(r"({day}(?:(?<preposition>from|between|since)\s+)?{two_times}{later_day})"),
         format!(
@@ -94,10 +95,11 @@ pub(super) fn patterns() -> [String; 3] {
 impl NamedRange {
     /// None if the words are no time range after all.
     pub(super) fn read(words: &Captures<'_>) -> Option<Self> {
-        let part = |name: &str| words.name(name).map(|found| found.as_str().to_lowercase());
+        let part = |name: &str| words.name(name).map(|found| in_lower_case(found.as_str()));
 
         if let Some(unit) = part("unit") {
-            let length = read_duration(&format!("{}{unit}", part("count").unwrap_or_else(|| "1".into())))?;
+            let count = part("count").unwrap_or_else(|| "1".into());
+            let length = read_duration(&format!("{count}{unit}")).ok()?;
             return Some(Self {
                 written: format!("last {}", format_duration(length)),
                 extent: Extent::Last(length),
@@ -196,6 +198,11 @@ impl fmt::Display for NamedRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.written)
     }
+}
+
+/// Words with the unit `M` keep their case, because `3M` is months and `3m` is minutes.
+fn in_lower_case(words: &str) -> String {
+    if MONTH_UNIT.is_match(words) { words.to_owned() } else { words.to_lowercase() }
 }
 
 /// A time of day belongs to the day that the words name elsewhere.

@@ -59,6 +59,9 @@ fn days_and_times_are_local() {
         ("at 14:50", "30. 14:20 to now"),
         ("2026-03-28T12:00:00-05:00", "28. 17:30 to 28. 18:30"),
         ("last 2 hours", "7200s"),
+        ("Last 3 Minutes", "180s"),
+        ("last 1M", "2630016s"),
+        ("since 1M", "28. 03:26 to now"),
     ] {
         assert_eq!(range(text).as_deref(), Ok(expected), "{text}");
     }
