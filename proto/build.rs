@@ -7,13 +7,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     let descriptors = protox::compile(["vivace/internal.proto"], ["."])?;
     tonic_prost_build::configure()
         // Parts of traces are passed on without copying.
-        .bytes(".vivace.internal.v1.RecentTracePart.traces_data")
-        .bytes(".vivace.internal.v1.RecentColumnsPart.arrow")
-        .bytes(".vivace.internal.v1.TraceJobPart.traces_data")
-        .bytes(".vivace.internal.v1.DigestSection.header")
-        .bytes(".vivace.internal.v1.CountedTail.file")
-        .bytes(".vivace.internal.v1.FoundSpans.streams")
-        .bytes(".vivace.internal.v1.TailFile.file")
+        .bytes("RecentTracePart.traces_data")
+        .bytes("RecentColumnsPart.arrow")
+        .bytes("TraceJobPart.traces_data")
+        .bytes("DigestSection.header")
+        .bytes("CountedTail.file")
+        .bytes("FoundSpans.streams")
+        .bytes("TailFile.file")
         .compile_fds(descriptors)?;
     query_api()
 }

@@ -25,7 +25,7 @@ mod generated {
         clippy::use_self,
         reason = "generated; the .proto holds the documentation"
     )]
-    tonic::include_proto!("vivace.internal.v1");
+    tonic::include_proto!("vivace.internal.v2");
 }
 
 pub use generated::*;
@@ -145,7 +145,7 @@ pub fn is_out_of_time(status: &Status) -> bool {
 }
 
 impl JobCosts {
-    /// Adds the costs of another job to a sum; messages of older queriers have none.
+    /// Adds the costs of another job to a sum.
     pub fn add(sum: &mut Option<Self>, more: Option<Self>) {
         let (sum, more) = (sum.get_or_insert_default(), more.unwrap_or_default());
         sum.store_requests += more.store_requests;

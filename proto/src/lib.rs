@@ -6,6 +6,7 @@ pub mod internal;
 pub mod owners;
 pub mod parts;
 pub mod tempopb;
+pub mod version;
 
 /// OTLP's messages as the `opentelemetry-proto` crate generates them.
 pub mod otlp {

@@ -5,10 +5,13 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use axum::Router;
+use axum::body::Body;
+use axum::http::Uri;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 use vivace_access::{Access, Port};
 use vivace_distributor::SenderRefusals;
+use vivace_proto::version::refusal;
 use vivace_runtime::{ConnectionMetrics, Listener, Server, ServerOptions, WebPages, traced};
 
 /// What all ports of the process have in common, those of its stages included.
@@ -37,12 +40,14 @@ pub(crate) fn listen(address: SocketAddr, variable: &str) -> Result<Listener> {
     Listener::bind(address).with_context(|| format!("failed to listen on {address} ({variable})"))
 }
 
-/// The routes of the gRPC port: these services, and the health service.
+/// The routes of the gRPC port: these services, and the health service. Stages of other versions are refused.
 pub(crate) async fn grpc_router(mut services: RoutesBuilder) -> Router {
     let (reporter, health) = tonic_health::server::health_reporter();
     reporter.set_service_status("", tonic_health::ServingStatus::Serving).await;
     services.add_service(health);
-    traced(services.routes().into_axum_router())
+
+    let router = services.routes().into_axum_router();
+    traced(router.fallback(async |uri: Uri| refusal(uri.path()).into_http::<Body>()))
 }
 
 /// Serves until shutdown; running calls are finished.

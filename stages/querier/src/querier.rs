@@ -267,7 +267,7 @@ impl querier_server::Querier for Querier {
 
     async fn trace(&self, request: Request<TraceJob>) -> Result<Response<Self::TraceStream>, Status> {
         let (metadata, _, mut job) = request.into_parts();
-        let source = job.source.take().ok_or(JobError::UnknownKind)?;
+        let source = job.source.take().ok_or_else(|| JobError::Invalid("it has no source".into()))?;
         let label = match source {
             JobSource::Blocks(_) => JobKind::Blocks,
             JobSource::Recent(_) => JobKind::Recent,

@@ -24,6 +24,7 @@ use vivace_block_builder::{Follower, RecentCounters, RecentData, RecentStore};
 use vivace_log::SharedLog;
 use vivace_model::{ErrorKind, Offset, Partition, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentSource, is_out_of_time};
+use vivace_proto::version::is_other_version;
 use vivace_runtime::GrpcClient;
 
 pub(crate) use self::outages::Outages;
@@ -130,7 +131,7 @@ impl RecentCaveats {
 enum OwnerFailure {
     /// Any other source would fail, too.
     Final(JobError),
-    /// The owner does not know this kind of request, or is starting over. The log has the same data.
+    /// The owner has another protocol version, or is starting over. The log has the same data.
     Unsupported,
     /// A new owner or the log may answer.
     NoAnswer(Status),
@@ -362,7 +363,8 @@ impl OwnerFailure {
             code @ (Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted) => {
                 Self::Final(JobError::Owner { code, message: message() })
             }
-            Code::Unimplemented | Code::Aborted => Self::Unsupported,
+            Code::Aborted => Self::Unsupported,
+            _ if is_other_version(&status) => Self::Unsupported,
             _ => Self::NoAnswer(status),
         }
     }

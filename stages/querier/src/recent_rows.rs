@@ -260,7 +260,6 @@ impl RecentRows<'_> {
         if let Some(Kind::Series(kind)) = &mut search.kind {
             kind.limits_joins |= self.search.is_gap;
         }
-        vivace_traceql_evaluation::mark_roles(&mut search);
 
         let plan = &self.search.plan;
         let query = RowsQuery {

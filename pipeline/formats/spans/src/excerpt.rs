@@ -1,7 +1,7 @@
 //! What a lookup returns of a trace: all of it, its outline, one span, its events, or the matches of a text.
 //! Owns: which columns and rows each excerpt needs, and encoding them as the parts of an answer.
 //! Does not own: reading rows (`reader`, `columns`), putting parts together (the query-frontend).
-//! Guarantee: an excerpt only saves work. Whoever asks for one also accepts full spans, as older stages send them.
+//! Guarantee: an excerpt only saves work. Whoever asks for one also accepts full spans, as Tempo sends them.
 
 mod described_rows;
 mod events;
@@ -62,7 +62,7 @@ pub enum Excerpt {
 }
 
 impl Excerpt {
-    /// An excerpt that this version does not know is the full trace.
+    /// The excerpt that a request asks for. Without one, it is the full trace.
     #[must_use]
     pub fn of_message(message: Option<TraceExcerpt>) -> Self {
         match message.and_then(|message| message.kind) {

@@ -130,7 +130,6 @@ mod tests {
         assert_eq!(status(Code::InvalidArgument), 500);
         assert_eq!(status(Code::DataLoss), 500);
         assert_eq!(status(Code::Internal), 500);
-        assert_eq!(status(Code::Unimplemented), 500, "all queriers are too old");
         assert_eq!(status(Code::ResourceExhausted), 429);
         assert_eq!(status(Code::Unavailable), 503);
     }

@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::Extensions;
@@ -51,6 +52,8 @@ pub struct Scope {
     pub extensions: Arc<Extensions>,
     /// What the aggregates so far add to the answer. Its value says whether any was extrapolated.
     notes: Arc<Mutex<QueryResult<bool>>>,
+    /// Whether an optional part has found only queriers of another version. A retry soon gets the whole answer.
+    met_other_version: Arc<AtomicBool>,
 }
 
 impl Scope {
@@ -67,6 +70,7 @@ impl Scope {
             coverage: Coverage::Even,
             extensions: Arc::default(),
             notes: Arc::default(),
+            met_other_version: Arc::default(),
         }
     }
 
@@ -136,6 +140,9 @@ impl Scope {
             Box::pin(analysis(scope)).await
         };
         let value = self.engine.as_one_query(&self.caller, name, admitted).await?;
+        if self.met_other_version.swap(false, Ordering::Relaxed) {
+            return Err(QueryError::OtherVersion);
+        }
 
         // The answer takes the notes, but callers may still ask whether it is extrapolated.
         let empty_notes = QueryResult::new(self.is_extrapolated());
@@ -231,6 +238,7 @@ impl Scope {
     }
 
     /// Runs a part that the answer can do without. If it fails or takes too long, the answer names the `loss`.
+    /// During an upgrade, [`Self::run`] fails instead.
     pub async fn optional<T>(
         &self,
         loss: &'static str,
@@ -250,7 +258,10 @@ impl Scope {
                 | QueryError::OutOfTime(_)
                 | QueryError::Timeout(_)),
             )) => (error.to_string(), true),
-            Ok(Err(error)) => (error.to_string(), false),
+            Ok(Err(error)) => {
+                self.met_other_version.fetch_or(matches!(error, QueryError::OtherVersion), Ordering::Relaxed);
+                (error.to_string(), false)
+            }
             Err(_) => ("that took too long, so try again or choose a shorter range".to_owned(), true),
         };
 

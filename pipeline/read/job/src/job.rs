@@ -3,7 +3,7 @@
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::{
     CountsJob, DigestLookup, NamedTrace, OutOfRangeBlocks, RareTraces, RecentSource, RowGroupPicks,
-    ScanBlock, Search, StartWindow, StoredSamples, TailJob, TraceSubset,
+    ScanBlock, Search, Sources, StartWindow, StoredSamples, TailJob, TraceSubset,
 };
 
 /// A part of a search, which one querier runs.
@@ -36,17 +36,6 @@ pub enum Task {
     Samples(SampleScan),
     /// Adds up the counts of one tenant and day.
     Rollups(CountsJob),
-}
-
-/// The blocks and the recent data that a job reads.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Sources {
-    /// Newest first.
-    pub blocks: Vec<ScanBlock>,
-    /// None if the job reads only blocks.
-    pub recent: Option<RecentSource>,
-    /// The tenants that a trace may be spread over, if there are several. Otherwise the search names the tenant.
-    pub joint_tenants: Vec<String>,
 }
 
 /// A scan of full traces.

@@ -5,13 +5,14 @@
 //!        ◄ JobOutcome ─ wire ◄─── parts ─── wire ◄─ JobOutcome ─┘
 //! ```
 //!
-//! Owns: the kinds of jobs, and every concession that their messages make to older versions (`wire`).
+//! Owns: the kinds of jobs, and their messages (`wire`).
 //! Does not own: planning jobs (vivace-query), running them (vivace-querier).
 
 mod job;
 mod outcome;
 mod wire;
 
-pub use job::{Draw, FullTraceScan, Job, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+pub use job::{Draw, FullTraceScan, Job, SampleScan, Subjob, Task, TraceFetch, TraceSeeds};
 pub use outcome::{FollowUp, JobOutcome};
+pub use vivace_proto::internal::Sources;
 pub use wire::InvalidJob;

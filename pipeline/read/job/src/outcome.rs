@@ -24,7 +24,7 @@ pub enum FollowUp {
     DurationBounds(DurationBounds),
     /// Other jobs have to search these traces.
     Split(Vec<Subjob>),
-    /// The querier could not use the digest, or is too old to know it. All its blocks have to be scanned.
+    /// The querier could not use the digest. All its blocks have to be scanned.
     Declined,
     /// The results of rollups exceed the limit of a job. Those of fewer pipelines, or of a scan's jobs, may fit.
     TooLarge,

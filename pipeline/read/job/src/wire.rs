@@ -1,236 +1,177 @@
-//! Converts jobs and outcomes to and from the messages of `internal.proto`.
-//!
-//! A rolling update runs two consecutive releases side by side, so the messages only ever gain fields. A querier of the
-//! previous release ignores those that it does not know. A new field must be safe in one of three ways:
-//!
-//! | without the field, that querier | so |
-//! | --- | --- |
-//! | does more work than it has to | nothing is done |
-//! | finds nothing in a digest, and names no follow-up | the outcome is [`FollowUp::Declined`] |
-//! | would give a wrong answer | the search gets a kind that it refuses, as by [`mark_roles`] |
+//! Converts jobs and outcomes to and from the messages of `internal.proto`, in which every nested message is optional.
 
 use vivace_model::UnixNanos;
 use vivace_model::scan::TimeRange;
-use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::full_trace_scan::Seeds;
+use vivace_proto::internal::search_job::Task as TaskMessage;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, Gap, Gaps, JointSearch, LookedUp, Search, SearchJob, Subjobs};
-use vivace_traceql_evaluation::{mark_roles, unmark};
+use vivace_proto::internal::{self, Declined, DigestLookups, Gap, Gaps, LookedUp, SearchJob, Subjobs};
 
 use crate::{
-    Draw, FollowUp, FullTraceScan, Job, JobOutcome, SampleScan, Sources, Subjob, Task, TraceFetch, TraceSeeds,
+    Draw, FollowUp, FullTraceScan, Job, JobOutcome, SampleScan, Subjob, Task, TraceFetch, TraceSeeds,
 };
 
-/// Why a message is no job that this version can run.
+/// The error for a message that lacks a part of its job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidJob {
-    /// The message is malformed.
-    #[error("job has no search")]
-    NoSearch,
-    /// A newer version has sent it.
-    #[error("the kind of the job is unknown")]
-    UnknownKind,
-}
+#[error("it has no {0}")]
+pub struct InvalidJob(&'static str);
 
 impl Job {
     /// The message for a querier.
     #[must_use]
     pub fn into_message(self) -> SearchJob {
-        let Self { mut search, task } = self;
-        mark_roles(&mut search);
-
-        match task {
-            Task::Spans(sources) => scan_message(search, sources),
-            Task::FullTraces(scan) => full_traces_message(search, scan),
-            Task::Subjob(Subjob { blocks, subset, may_split }) => {
-                SearchJob { blocks, subset: Some(subset), may_split, ..message(search) }
-            }
-            Task::Fetch(TraceFetch { sources, near, out_of_range }) => {
-                let (read_start, read_end) = bounds(near);
-                SearchJob { read_start, read_end, out_of_range, ..scan_message(search, sources) }
-            }
-            Task::Draw(Draw { blocks, picks }) => SearchJob { blocks, picks: Some(picks), ..message(search) },
-            Task::Tail(tail) => SearchJob { tail: Some(tail), ..message(search) },
-            Task::Lookup(lookups) => SearchJob { lookups, ..message(search) },
-            Task::Samples(SampleScan { samples, near, out_of_range }) => {
-                let (read_start, read_end) = bounds(near);
-                SearchJob { samples: Some(samples), read_start, read_end, out_of_range, ..message(search) }
-            }
-            Task::Rollups(counts) => SearchJob { counts: Some(counts), ..message(search) },
-        }
+        SearchJob { search: Some(self.search), task: Some(self.task.into_message()) }
     }
 
-    /// The job of a message of this or the previous release.
+    /// The job of a message.
     ///
     /// # Errors
-    /// If it has no search, or one of a kind that this version does not know.
-    pub fn of_message(mut message: SearchJob) -> Result<Self, InvalidJob> {
-        // Release 0.6 sends the search of a subjob or a named trace inside these.
-        let of_subset = message.subset.as_mut().and_then(|subset| subset.search.take());
-        let of_named = message.named.as_mut().and_then(|named| named.search.take());
-        let (search, joint_tenants) = match message.joint.take() {
-            Some(joint) => (joint.search, joint.tenants),
-            None => (of_subset.or(message.search.take()), Vec::new()),
-        };
-
-        let mut search = of_named.or(search).ok_or(InvalidJob::NoSearch)?;
-        unmark(&mut search);
-        let kind = search.kind.as_ref().ok_or(InvalidJob::UnknownKind)?;
-
-        let task = task_of(message, kind, joint_tenants);
+    /// If the message lacks a part that its job needs.
+    pub fn of_message(message: SearchJob) -> Result<Self, InvalidJob> {
+        let search = message.search.ok_or(InvalidJob("search"))?;
+        let task = Task::of_message(message.task.ok_or(InvalidJob("task"))?)?;
         Ok(Self { search, task })
     }
 }
 
-fn message(search: Search) -> SearchJob {
-    SearchJob { search: Some(search), ..SearchJob::default() }
-}
-
-fn scan_message(search: Search, sources: Sources) -> SearchJob {
-    let Sources { blocks, recent, joint_tenants } = sources;
-    if joint_tenants.is_empty() {
-        return SearchJob { blocks, recent, ..message(search) };
+impl Task {
+    fn into_message(self) -> TaskMessage {
+        match self {
+            Self::Spans(sources) => TaskMessage::Spans(sources),
+            Self::FullTraces(scan) => TaskMessage::FullTraces(internal::FullTraceScan {
+                sources: Some(scan.sources),
+                near: scan.near.map(gap_of),
+                out_of_range: scan.out_of_range,
+                is_gap: scan.is_gap,
+                may_split: scan.may_split,
+                seeds: scan.seeds.into_message(),
+            }),
+            Self::Subjob(Subjob { blocks, subset, may_split }) => {
+                TaskMessage::Subjob(internal::SubjobScan { blocks, subset: Some(subset), may_split })
+            }
+            Self::Fetch(fetch) => TaskMessage::Fetch(internal::TraceFetch {
+                sources: Some(fetch.sources),
+                near: fetch.near.map(gap_of),
+                out_of_range: fetch.out_of_range,
+            }),
+            Self::Draw(Draw { blocks, picks }) => {
+                TaskMessage::Draw(internal::Draw { blocks, picks: Some(picks) })
+            }
+            Self::Tail(tail) => TaskMessage::Tail(tail),
+            Self::Lookup(digests) => TaskMessage::Lookup(DigestLookups { digests }),
+            Self::Samples(scan) => TaskMessage::Samples(internal::SampleScan {
+                samples: Some(scan.samples),
+                near: scan.near.map(gap_of),
+                out_of_range: scan.out_of_range,
+            }),
+            Self::Rollups(counts) => TaskMessage::Rollups(counts),
+        }
     }
 
-    let joint = JointSearch { search: Some(search.clone()), tenants: joint_tenants };
-    SearchJob { blocks, recent, joint: Some(joint), ..message(search) }
+    fn of_message(message: TaskMessage) -> Result<Self, InvalidJob> {
+        Ok(match message {
+            TaskMessage::Spans(sources) => Self::Spans(sources),
+            TaskMessage::FullTraces(scan) => Self::FullTraces(FullTraceScan {
+                sources: scan.sources.ok_or(InvalidJob("sources"))?,
+                near: scan.near.map(time_of),
+                out_of_range: scan.out_of_range,
+                seeds: TraceSeeds::of_message(scan.seeds),
+                is_gap: scan.is_gap,
+                may_split: scan.may_split,
+            }),
+            TaskMessage::Subjob(scan) => Self::Subjob(Subjob {
+                blocks: scan.blocks,
+                subset: scan.subset.ok_or(InvalidJob("traces"))?,
+                may_split: scan.may_split,
+            }),
+            TaskMessage::Fetch(fetch) => Self::Fetch(TraceFetch {
+                sources: fetch.sources.ok_or(InvalidJob("sources"))?,
+                near: fetch.near.map(time_of),
+                out_of_range: fetch.out_of_range,
+            }),
+            TaskMessage::Draw(draw) => {
+                Self::Draw(Draw { blocks: draw.blocks, picks: draw.picks.ok_or(InvalidJob("picks"))? })
+            }
+            TaskMessage::Tail(tail) => Self::Tail(tail),
+            TaskMessage::Lookup(lookups) => Self::Lookup(lookups.digests),
+            TaskMessage::Samples(scan) => Self::Samples(SampleScan {
+                samples: scan.samples.ok_or(InvalidJob("samples"))?,
+                near: scan.near.map(time_of),
+                out_of_range: scan.out_of_range,
+            }),
+            TaskMessage::Rollups(counts) => Self::Rollups(counts),
+        })
+    }
 }
 
-fn full_traces_message(search: Search, scan: FullTraceScan) -> SearchJob {
-    let FullTraceScan { sources, near, out_of_range, seeds, is_gap, may_split } = scan;
-
-    let message = match seeds {
-        TraceSeeds::All => scan_message(search, sources),
-        TraceSeeds::Window(window) => SearchJob { window: Some(window), ..scan_message(search, sources) },
-        TraceSeeds::Rare(rare) => SearchJob { rare: Some(rare), ..scan_message(search, sources) },
-        TraceSeeds::During(time) => {
-            SearchJob { seed_time: Some(gap_of(&time)), ..scan_message(search, sources) }
+impl TraceSeeds {
+    fn into_message(self) -> Option<Seeds> {
+        match self {
+            Self::All => None,
+            Self::Window(window) => Some(Seeds::Window(window)),
+            Self::Rare(rare) => Some(Seeds::Rare(rare)),
+            Self::During(time) => Some(Seeds::During(gap_of(time))),
+            Self::Ongoing(time) => Some(Seeds::Ongoing(gap_of(time))),
+            Self::Named(named) => Some(Seeds::Named(*named)),
         }
-        TraceSeeds::Ongoing(time) => {
-            SearchJob { ongoing_time: Some(gap_of(&time)), ..scan_message(search, sources) }
-        }
-        TraceSeeds::Named(named) => SearchJob { named: Some(*named), ..scan_message(search, sources) },
-    };
+    }
 
-    let (read_start, read_end) = bounds(near);
-    SearchJob { read_start, read_end, out_of_range, may_split, is_gap, ..message }
+    fn of_message(message: Option<Seeds>) -> Self {
+        match message {
+            None => Self::All,
+            Some(Seeds::Window(window)) => Self::Window(window),
+            Some(Seeds::Rare(rare)) => Self::Rare(rare),
+            Some(Seeds::During(time)) => Self::During(time_of(time)),
+            Some(Seeds::Ongoing(time)) => Self::Ongoing(time_of(time)),
+            Some(Seeds::Named(named)) => Self::Named(Box::new(named)),
+        }
+    }
 }
 
-const fn gap_of(time: &TimeRange) -> Gap {
+const fn gap_of(time: TimeRange) -> Gap {
     Gap { start: time.start.0, end: time.end.0 }
 }
 
-const fn time_of(gap: &Gap) -> TimeRange {
+const fn time_of(gap: Gap) -> TimeRange {
     UnixNanos(gap.start)..UnixNanos(gap.end)
 }
 
-/// Both are 0 for any time.
-fn bounds(time: Option<TimeRange>) -> (u64, u64) {
-    time.map_or((0, 0), |time| (time.start.0, time.end.0))
-}
-
-/// A message does not name its kind of task, but each kind has fields that no other sets.
-fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task {
-    let SearchJob { blocks, recent, out_of_range, may_split, is_gap, .. } = message;
-
-    if let Some(counts) = message.counts {
-        return Task::Rollups(counts);
-    }
-    if let Some(tail) = message.tail {
-        return Task::Tail(tail);
-    }
-    if !message.lookups.is_empty() {
-        return Task::Lookup(message.lookups);
-    }
-    if let Some(picks) = message.picks {
-        return Task::Draw(Draw { blocks, picks });
-    }
-    if let Some(subset) = message.subset {
-        return Task::Subjob(Subjob { blocks, subset, may_split });
-    }
-
-    let sources = Sources { blocks, recent, joint_tenants };
-    let is_any_time = message.read_start == 0 && message.read_end == 0;
-    let near = (!is_any_time).then_some(UnixNanos(message.read_start)..UnixNanos(message.read_end));
-    if let Some(samples) = message.samples {
-        return Task::Samples(SampleScan { samples, near, out_of_range });
-    }
-    if matches!(kind, Kind::Summaries(_) | Kind::Spans(_)) {
-        return Task::Fetch(TraceFetch { sources, near, out_of_range });
-    }
-
-    let seeds = if let Some(named) = message.named {
-        TraceSeeds::Named(Box::new(named))
-    } else if let Some(rare) = message.rare {
-        TraceSeeds::Rare(rare)
-    } else if let Some(window) = message.window {
-        TraceSeeds::Window(window)
-    } else if let Some(time) = message.seed_time {
-        TraceSeeds::During(time_of(&time))
-    } else if let Some(time) = message.ongoing_time {
-        TraceSeeds::Ongoing(time_of(&time))
-    } else {
-        TraceSeeds::All
-    };
-    if near.is_none() && out_of_range.is_none() && seeds == TraceSeeds::All && !may_split {
-        return Task::Spans(sources);
-    }
-
-    Task::FullTraces(FullTraceScan { sources, near, out_of_range, seeds, is_gap, may_split })
-}
-
 impl JobOutcome {
-    /// The parts of a querier's response: at least one. The follow-up is the last, where all versions look for it.
+    /// The parts of a querier's response. The follow-up is the last.
     #[must_use]
     pub fn into_parts(self) -> Vec<Found> {
         let Self { results: mut parts, follow_up } = self;
 
-        match follow_up {
-            Some(FollowUp::Gaps(gaps)) => {
-                let times = gaps.iter().map(gap_of).collect();
-                parts.push(Found::Gaps(Gaps { times }));
-            }
-            Some(FollowUp::RowGroups(digests)) => parts.push(Found::LookedUp(LookedUp { digests })),
-            Some(FollowUp::DurationBounds(bounds)) => parts.push(Found::DurationBounds(bounds)),
-            Some(FollowUp::Split(jobs)) => parts.push(Found::Subjobs(Subjobs { jobs })),
-            // Release 0.6 sees no follow-up, and so scans.
-            Some(FollowUp::TooLarge) => {
-                parts.push(Found::Series(FoundSeries { truncated: true, ..FoundSeries::default() }));
-            }
-            Some(FollowUp::Declined) | None => {}
-        }
-
-        if parts.is_empty() {
-            parts.push(Found::Series(FoundSeries::default()));
-        }
+        parts.extend(follow_up.map(|follow_up| match follow_up {
+            FollowUp::Gaps(gaps) => Found::Gaps(Gaps { times: gaps.into_iter().map(gap_of).collect() }),
+            FollowUp::RowGroups(digests) => Found::LookedUp(LookedUp { digests }),
+            FollowUp::DurationBounds(bounds) => Found::DurationBounds(bounds),
+            FollowUp::Split(jobs) => Found::Subjobs(Subjobs { jobs }),
+            FollowUp::Declined => Found::Declined(Declined { is_too_large: false }),
+            FollowUp::TooLarge => Found::Declined(Declined { is_too_large: true }),
+        }));
         parts
     }
 
-    /// The outcome of a task, from the parts that a querier of any version has sent.
+    /// The outcome of the parts that a querier has sent.
     #[must_use]
-    pub fn of_parts(task: &Task, parts: Vec<Found>) -> Self {
+    pub fn of_parts(parts: Vec<Found>) -> Self {
         let mut outcome = Self::default();
         for part in parts {
             outcome.add_part(part);
         }
-
-        let reads_digests = matches!(task, Task::Lookup(_) | Task::Samples(_) | Task::Rollups(_));
-        if !reads_digests || outcome.follow_up.is_some() {
-            return outcome;
-        }
-
-        match (task, outcome.results.as_slice()) {
-            (Task::Rollups(_), [Found::Series(FoundSeries { truncated: true, .. })]) => Self::too_large(),
-            _ => Self::declined(),
-        }
+        outcome
     }
 
     fn add_part(&mut self, part: Found) {
         match part {
             Found::Gaps(Gaps { times }) => {
-                self.follow_up = Some(FollowUp::Gaps(times.iter().map(time_of).collect()));
+                self.follow_up = Some(FollowUp::Gaps(times.into_iter().map(time_of).collect()));
             }
             Found::LookedUp(LookedUp { digests }) => self.follow_up = Some(FollowUp::RowGroups(digests)),
             Found::DurationBounds(bounds) => self.follow_up = Some(FollowUp::DurationBounds(bounds)),
+            Found::Declined(Declined { is_too_large: false }) => self.follow_up = Some(FollowUp::Declined),
+            Found::Declined(Declined { is_too_large: true }) => self.follow_up = Some(FollowUp::TooLarge),
             Found::Subjobs(Subjobs { jobs }) => match &mut self.follow_up {
                 // Many subjobs take several parts.
                 Some(FollowUp::Split(earlier)) => earlier.extend(jobs),

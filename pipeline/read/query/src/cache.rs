@@ -92,7 +92,6 @@ impl ResultCache {
     pub(crate) async fn get(
         &self,
         key: &CacheKey,
-        job: &Job,
         budget: &MemoryBudget,
     ) -> Result<Option<CachedAnswer>, QueryError> {
         let Some(Entry { encoded, start, far_traces_skipped, has_unjoined_trace, assembled_start_min }) =
@@ -103,7 +102,7 @@ impl ResultCache {
         let reserved = SearchJobAnswer::reserved(budget, encoded.len())?;
         let Some(parts) = decoded(encoded) else { return Ok(None) };
 
-        let mut answer = reserved.with_outcome(JobOutcome::of_parts(&job.task, parts), budget)?;
+        let mut answer = reserved.with_outcome(JobOutcome::of_parts(parts), budget)?;
         answer.metrics.far_traces_skipped = far_traces_skipped;
         answer.metrics.has_unjoined_trace = has_unjoined_trace;
         answer.metrics.assembled_start_min = assembled_start_min;

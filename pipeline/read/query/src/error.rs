@@ -7,6 +7,7 @@ use vivace_api::Suggestion;
 use vivace_ledger::LedgerError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, TenantError, WorkEnd, causes};
+use vivace_proto::version::OTHER_VERSION;
 use vivace_runtime::Panicked;
 use vivace_traceql_evaluation::EvalError;
 use vivace_traceql_syntax::ParseError;
@@ -94,6 +95,9 @@ pub enum QueryError {
     /// A job failed on all queriers that were tried.
     #[error("job failed: {}", .0.message())]
     Job(Status),
+    /// No querier has the protocol version of this process.
+    #[error("{OTHER_VERSION}")]
+    OtherVersion,
     /// The query has reached its timeout.
     #[error("query was not answered within {0}")]
     Timeout(String),
@@ -216,6 +220,7 @@ impl QueryError {
             | Self::Stale { .. }
             | Self::Remote(_)
             | Self::Job(_)
+            | Self::OtherVersion
             | Self::Timeout(_)
             | Self::Unfinished { .. }
             | Self::Stopped => ErrorKind::Unavailable,
@@ -231,5 +236,5 @@ impl QueryError {
 
 /// Whether a job that has failed with this code would fail again if the query were repeated.
 const fn is_permanent(code: Code) -> bool {
-    matches!(code, Code::DataLoss | Code::InvalidArgument | Code::Internal | Code::Unimplemented)
+    matches!(code, Code::DataLoss | Code::InvalidArgument | Code::Internal)
 }

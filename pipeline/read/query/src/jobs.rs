@@ -11,14 +11,10 @@ mod shard_changes;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::Semaphore;
-use tonic::Code;
-use vivace_job::{Job, JobOutcome, Task};
-use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql_evaluation::has_roles;
+use vivace_job::{Job, JobOutcome};
 
 pub(crate) use self::refusals::ESTIMATE_ADVICE;
 use crate::cache::block_job::BlockJob;
-use crate::plain_search::PlainSearch;
 use crate::plan::Work;
 use crate::queriers::{JobFailure, SearchJobAnswer, WithoutMemory};
 use crate::{Engine, QueryError};
@@ -47,35 +43,8 @@ impl Engine {
         self.config.query_jobs_max.min(JOBS_PER_QUERIER * queriers)
     }
 
-    /// The answer of a job. If no querier knows its role fields, it is that of the nearest job without them.
+    /// The answer of a job. If its results can be cached, only blocks without a cached result are searched.
     async fn answer(
-        &self,
-        work: &Work,
-        job: Job,
-        requests: &Requests,
-    ) -> Result<SearchJobAnswer, JobFailure> {
-        let with_roles = has_roles(&job.search.query).then(|| job.clone());
-        let result = self.answer_with_cache(work, job, requests).await;
-
-        let is_unknown = matches!(&result, Err(JobFailure::Query(QueryError::Job(status))) if status.code() == Code::Unimplemented);
-        let Some(Job { search, task }) = with_roles.filter(|_| is_unknown) else { return result };
-        let Some(mut plain) = PlainSearch::of(&search) else { return result };
-        if matches!(task, Task::FullTraces(_) | Task::Subjob(_)) {
-            plain.require_full_traces();
-        }
-
-        let job = Job { search: plain.in_place_of(&search), task };
-        let mut answer = Box::pin(self.answer_with_cache(work, job, requests)).await?;
-        for found in &mut answer.outcome.results {
-            if let Found::Series(series) = found {
-                plain.restore(series);
-            }
-        }
-        Ok(SearchJobAnswer { is_plain: true, ..answer })
-    }
-
-    /// If the results of a job can be cached, only blocks without a cached result are searched.
-    async fn answer_with_cache(
         &self,
         work: &Work,
         job: Job,
@@ -104,7 +73,7 @@ impl Engine {
         part: BlockJob,
         requests: &Requests,
     ) -> Result<SearchJobAnswer, JobFailure> {
-        let cached = self.cache.get(&part.key, &part.job, &self.dispatcher.budget).await;
+        let cached = self.cache.get(&part.key, &self.dispatcher.budget).await;
         let cached = cached.map_err(JobFailure::Query)?;
 
         if let Some((mut answer, edge)) = cached.and_then(|cached| part.reuse(cached)) {

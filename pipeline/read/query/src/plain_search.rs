@@ -1,5 +1,5 @@
-//! Asks Tempo and older queriers, which do not know role fields, the nearest search without them.
-//! Owns: giving their series the labels of the original search. Does not own: the nearest conditions
+//! Asks Tempo, which does not know role fields, the nearest search without them.
+//! Owns: giving its series the labels of the original search. Does not own: the nearest conditions
 //! (vivace-traceql-evaluation).
 
 use vivace_proto::internal::label_value::Value;
@@ -7,10 +7,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, Label, LabelValue, Search};
 use vivace_trace::roles::Outcome;
 use vivace_traceql_evaluation::{has_roles, nearest_attribute, without_roles};
-use vivace_traceql_syntax::ast::{
-    Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Pipeline, Query, Relation,
-    SpansetOp, Status, Target, VISIBLE_HINT,
-};
+use vivace_traceql_syntax::ast::{Attribute, Body, Intrinsic, MetricsExpr, Query, Status, Target};
 use vivace_traceql_syntax::parse;
 
 /// A search without role fields.
@@ -27,8 +24,6 @@ struct Grouping {
     original: Vec<(Attribute, LabelSource)>,
     /// The number of its attributes in the plain search.
     plain_len: usize,
-    /// Whether the pipeline has only origins of failures, of a caller who may know all spans.
-    is_of_origins: bool,
 }
 
 /// Where an original label gets its value.
@@ -45,42 +40,23 @@ enum LabelSource {
 }
 
 impl PlainSearch {
-    /// None if the search has no role fields, lists the values of one, or is of a kind that they do not know.
+    /// None if the search has no role fields, lists the values of one, or is of a kind that Tempo does not know.
     pub(crate) fn of(search: &Search) -> Option<Self> {
         match &search.kind {
             Some(Kind::TagValues(kind)) if has_roles(&kind.tag) => return None,
             Some(Kind::Rows(_)) => return None,
             _ => {}
         }
-        let mut query = parse(&without_roles(&search.query)?).ok()?;
-        let mut original = parse(&search.query).ok()?;
-
-        let is_masked = original.hints.iter().any(|(name, _)| name == VISIBLE_HINT);
+        let query = parse(&without_roles(&search.query)?).ok()?;
+        let original = parse(&search.query).ok()?;
 
         let mut groupings = Vec::new();
-        for ((spans, by), (_, plain_by)) in pipelines(&mut original).into_iter().zip(pipelines(&mut query)) {
+        for (by, plain_by) in groupings_of(&original).into_iter().zip(groupings_of(&query)) {
             let original =
                 by.iter().map(|attribute| (attribute.clone(), source_of(attribute, plain_by))).collect();
-            let is_of_origins = !is_masked && spans.as_filter().is_some_and(requires_origin);
-            groupings.push(Grouping { original, plain_len: plain_by.len(), is_of_origins });
+            groupings.push(Grouping { original, plain_len: plain_by.len() });
         }
         Some(Self { query, groupings })
-    }
-
-    /// Jobs for full traces share their blocks, so a querier that evaluated single spans would count some twice. With
-    /// full traces, a failed span with a failed child is no origin, so a failure does not count at each caller again.
-    pub(crate) fn require_full_traces(&mut self) {
-        let always = Attribute::from(Intrinsic::ChildCount).op(BinaryOp::GreaterOrEqual, Literal::Int(0));
-        let failed = Pipeline::filter([Intrinsic::Status.equals(Status::Error)]);
-        let not_parent = SpansetOp::Structural { relation: Relation::Parent, negated: true, union: false };
-
-        for ((spans, _), grouping) in pipelines(&mut self.query).into_iter().zip(&self.groupings) {
-            *spans = if grouping.is_of_origins {
-                failed.join(not_parent, spans)
-            } else {
-                spans.clone().and(always.clone())
-            };
-        }
     }
 
     /// The original search with this query.
@@ -118,31 +94,21 @@ impl PlainSearch {
     }
 }
 
-/// The spans and the `by()` of each metrics pipeline, in the order in which queriers number them.
-fn pipelines(query: &mut Query) -> Vec<(&mut Pipeline, &[Attribute])> {
-    let Body::Metrics(body) = &mut query.body else { return Vec::new() };
+/// The `by()` of each metrics pipeline, in the order in which queriers number them.
+fn groupings_of(query: &Query) -> Vec<&[Attribute]> {
+    let Body::Metrics(body) = &query.body else { return Vec::new() };
 
-    let mut pipelines = Vec::new();
+    let mut groupings = Vec::new();
     let mut stack = vec![body];
     while let Some(expression) = stack.pop() {
         match expression {
-            MetricsExpr::Pipeline { spans, by, .. } => pipelines.push((spans, by.as_slice())),
+            MetricsExpr::Pipeline { by, .. } => groupings.push(by.as_slice()),
             MetricsExpr::Stage { input, .. } => stack.push(input),
-            MetricsExpr::Binary { left, right, .. } => stack.extend([&mut **right, &mut **left]),
+            MetricsExpr::Binary { left, right, .. } => stack.extend([&**right, &**left]),
             MetricsExpr::Number(_) => {}
         }
     }
-    pipelines
-}
-
-fn requires_origin(condition: &FieldExpr) -> bool {
-    match condition {
-        FieldExpr::Binary { op: BinaryOp::And, left, right } => {
-            requires_origin(left) || requires_origin(right)
-        }
-        FieldExpr::Attribute(attribute) => *attribute == Attribute::from(Intrinsic::Origin),
-        other => *other == Intrinsic::Origin.equals(true),
-    }
+    groupings
 }
 
 fn source_of(attribute: &Attribute, plain_by: &[Attribute]) -> LabelSource {

@@ -143,6 +143,11 @@ impl Queriers {
         after.iter().chain(before).min_by_key(|member| penalty(member)).cloned()
     }
 
+    /// Whether a querier that is not gone is missing from `tried`.
+    fn has_untried(&self, tried: &[Arc<Member>]) -> bool {
+        self.members.read().iter().any(|member| !member.is_gone() && !contains(tried, member))
+    }
+
     /// The number of queriers that are not gone.
     pub(crate) fn reachable(&self) -> usize {
         self.members.read().iter().filter(|member| !member.is_gone()).count()

@@ -17,15 +17,14 @@ use crate::{MemoryPermit, QueryError, RemoteGap};
 
 /// What an answer says if its quantiles come from buckets instead of sketches.
 const APPROXIMATE: &str = "quantiles are within a factor of 1.5, not within 2 %: there are too many series and steps \
-                                for their memory, or Tempo or an older querier has counted some";
+                                for their memory, or Tempo has counted some";
 
 /// What an answer says if sampled spans were extrapolated.
 pub const ESTIMATED: &str =
     "These numbers are estimates: each sampled span counts for all the spans that it stands for.";
 
 /// What an answer says if some spans could not be extrapolated.
-const UNWEIGHTED: &str =
-    "not all spans are extrapolated: Tempo or an older querier has counted some only once";
+const UNWEIGHTED: &str = "not all spans are extrapolated: Tempo has counted some only once";
 
 /// What an answer says of [`Warnings::far_traces`].
 pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack their root span that only some were followed \
@@ -51,7 +50,7 @@ pub const OTHER_TOPIC: &str = "new spans are missing, because the spans topic wa
 
 /// What an answer says of [`Warnings::plain_roles`].
 pub const PLAIN_ROLES: &str = "some requests, failures and calls are judged only by their kind, status and name, \
-    and the map lacks their databases and hosts, because Tempo or an older querier does not know the roles of spans";
+    and the map lacks their databases and hosts, because Tempo does not know the roles of spans";
 
 /// A sample of 1 in N has a chance of 5 % to miss all of this many times N traces.
 const MISSED_TRACES_MAX: f64 = 3.0;
@@ -150,7 +149,7 @@ pub struct Warnings {
     pub lost: Option<TimeRange>,
     /// Rates or percentiles include the time before this one, of which retention has left only some traces.
     pub expired_before: Option<UnixNanos>,
-    /// Tempo or an older querier has answered the nearest query without role fields.
+    /// Tempo has answered the nearest query without role fields.
     pub plain_roles: bool,
     /// A search for the newest traces has only looked back to this time, which is a whole second.
     pub searched_since: Option<UnixNanos>,

@@ -179,7 +179,6 @@ impl SeriesRequest {
             sample: None,
             from_samples: false,
             series_max: u32::try_from(job_series_max(config.series_max)).unwrap_or(u32::MAX),
-            packed_sketches: true,
             sketches: !restricted.query.wants_tempo_quantiles(),
             extrapolation: extrapolates.then_some(extrapolation),
             limits_joins: false,

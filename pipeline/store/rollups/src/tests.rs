@@ -26,7 +26,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{Search, SeriesKind};
 use vivace_traceql_evaluation::{Grid, ScanPlan, Spans};
-use vivace_traceql_results::{Collector, GroupLimit};
+use vivace_traceql_results::{Collector, GroupLimit, PackedSketch};
 
 use crate::{
     FileMeta, Input, MemoryRollups, Metrics, Reading, RollupCounter, RollupFile, RollupMerge, Times,
@@ -224,6 +224,12 @@ fn totals(all_found: impl IntoIterator<Item = Found>) -> BTreeMap<String, u64> {
                     {
                         let key = format!("{name} {interval} {:?}", series.values.get(index));
                         *totals.entry(key).or_default() += count;
+                    }
+
+                    for (interval, sketch) in series.intervals.iter().zip(series.sketches) {
+                        for (value, count) in PackedSketch::from_bytes(sketch).counts() {
+                            *totals.entry(format!("{name} {interval} {value}")).or_default() += count;
+                        }
                     }
                 }
             }

@@ -2,10 +2,11 @@
 
 use vivace_model::indexed_keys::has_wildcard;
 use vivace_proto::internal::Search;
+use vivace_proto::internal::search::Kind;
 use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Relative, Target};
 use vivace_traceql_syntax::{Token, lex};
 
-use crate::marks::{asks_for_roles, tag_of};
+use crate::has_roles;
 
 /// The times of spans that Tempo does not know.
 const INTRINSICS: [Intrinsic; 4] =
@@ -14,15 +15,21 @@ const INTRINSICS: [Intrinsic; 4] =
 /// Whether a search has role fields, or the prefix `root.`.
 #[must_use]
 pub fn has_roles_or_root(search: &Search) -> bool {
-    asks_for_roles(search)
+    has_roles(&search.query)
         || has_root(&search.query)
-        || tag_of(search).is_some_and(|tag| has_root(&tag.written))
+        || tag_of(search).is_some_and(|tag| has_roles(&tag.written) || has_root(&tag.written))
 }
 
 /// Whether a search has wildcards in keys, or times of spans.
 #[must_use]
 pub fn has_wildcards_or_times(search: &Search) -> bool {
     has_extensions(&search.query) || tag_of(search).is_some_and(|tag| is_new(&tag.target))
+}
+
+/// The attribute whose values a search lists.
+fn tag_of(search: &Search) -> Option<Attribute> {
+    let Some(Kind::TagValues(kind)) = &search.kind else { return None };
+    Attribute::parse(&kind.tag).ok()
 }
 
 fn has_root(query: &str) -> bool {
@@ -55,7 +62,6 @@ fn is_new(target: &Target) -> bool {
 #[cfg(test)]
 mod tests {
     use vivace_proto::internal::TagValuesKind;
-    use vivace_proto::internal::search::Kind;
 
     use super::*;
     use crate::testing::search;

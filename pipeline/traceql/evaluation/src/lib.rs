@@ -15,7 +15,6 @@ mod grid;
 mod health_checks;
 pub mod joins;
 mod labels;
-mod marks;
 mod plain_roles;
 mod plan;
 mod relevant;
@@ -33,7 +32,6 @@ pub use extensions::{has_roles_or_root, has_wildcards_or_times};
 pub use grid::{Intervals, check_points, default_step};
 pub use health_checks::probe_condition;
 pub use labels::{LabelKey, RETURNED_BYTES_MAX};
-pub use marks::{mark_roles, unmark};
 pub use plain_roles::{has_roles, nearest_attribute, without_roles};
 pub use plan::{
     COLUMNS_HINT, COMMON_TRACES, CompiledQuery, EXEMPLAR_PER_SERIES, Grid, Hints, PlanKind, RollupNeeds,

@@ -1,4 +1,4 @@
-//! Rewrites the fields of a role for Tempo and for older queriers, which lack them.
+//! Rewrites the fields of a role for Tempo, which lacks them.
 //! Owns: the nearest condition or attribute of a single span. It may find more or fewer spans than the role does.
 
 use vivace_trace::roles::{Call, Outcome, keys};

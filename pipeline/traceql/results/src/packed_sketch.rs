@@ -28,7 +28,7 @@ impl PackedSketch {
     }
 
     /// What cannot be decoded does not count.
-    pub(crate) const fn from_bytes(bytes: Vec<u8>) -> Self {
+    pub const fn from_bytes(bytes: Vec<u8>) -> Self {
         Self { joined_bytes: bytes.len(), bytes }
     }
 

@@ -286,9 +286,9 @@ async fn tenants_are_apart_and_queries_are_checked() {
     for wrong in [of("a/b", "{ } | rate()"), of("a", "{ name = "), of("a", "{ }")] {
         assert_eq!(ask(&rig, 0, &wrong).await.unwrap_err().code(), Code::InvalidArgument);
     }
-    let mut of_newer_querier = of("a", "{ }");
-    of_newer_querier.search.as_mut().unwrap().kind = None;
-    assert_eq!(ask(&rig, 0, &of_newer_querier).await.unwrap_err().code(), Code::Unimplemented);
+    let mut without_kind = of("a", "{ }");
+    without_kind.search.as_mut().unwrap().kind = None;
+    assert_eq!(ask(&rig, 0, &without_kind).await.unwrap_err().code(), Code::InvalidArgument);
     let empty = RecentColumnsRequest { partition: P.0, ..RecentColumnsRequest::default() };
     assert_eq!(ask(&rig, 0, &empty).await.unwrap_err().code(), Code::InvalidArgument);
 }

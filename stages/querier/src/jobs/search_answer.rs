@@ -49,7 +49,7 @@ impl SearchAnswer {
             bounded.extend(split(found, PART_BYTES_MAX));
         }
 
-        let last = bounded.len() - 1;
+        let last = bounded.len().checked_sub(1).expect("an outcome has results or a follow-up");
         let parts = bounded.into_iter().enumerate().map(move |(index, found)| SearchJobPart {
             found: Some(found),
             through_offset: through.0,
@@ -93,6 +93,7 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
         Found::Series(_)
         | Found::Gaps(_)
         | Found::LookedUp(_)
+        | Found::Declined(_)
         | Found::DurationBounds(_)
         | Found::Counts(_) => vec![found],
     }

@@ -128,7 +128,7 @@ impl SearchJobRunner {
         };
 
         match task {
-            // The plan decides whether this needs full traces: samples and older query-frontends send such queries.
+            // The plan decides whether this needs full traces: samples and checks for late spans send such queries.
             Task::Spans(sources) => Box::pin(self.scan(search, recent, request, sources)).await,
             Task::FullTraces(FullTraceScan { mut sources, near, out_of_range, seeds, is_gap, may_split }) => {
                 search.is_gap = is_gap;

@@ -126,9 +126,7 @@ fn search_for_columns(request: internal::Search, configured: &[String]) -> inter
     // Extrapolation adds the trace state.
     let extrapolation = Some(Extrapolation::default());
     let kind = SeriesKind { step: request.end, intervals: 1, extrapolation, ..SeriesKind::default() };
-    let mut search = internal::Search { query, kind: Some(Kind::Series(kind)), ..request };
-    vivace_traceql_evaluation::mark_roles(&mut search);
-    search
+    internal::Search { query, kind: Some(Kind::Series(kind)), ..request }
 }
 
 /// The blocks of a tail, oldest first, each with the starts that count.
@@ -161,8 +159,7 @@ mod tests {
         let configured = ["team".to_owned(), "cost centre".to_owned()];
         let request = internal::Search { end: 1, ..internal::Search::default() };
 
-        let mut search = search_for_columns(request, &configured);
-        vivace_traceql_evaluation::unmark(&mut search);
+        let search = search_for_columns(request, &configured);
         let mut sent = ScanPlan::new(&search).unwrap().columns();
         sent.fixed.extend(ASSEMBLE_COLUMNS);
 

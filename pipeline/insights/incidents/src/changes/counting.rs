@@ -108,7 +108,7 @@ pub(super) fn aggregate(scope: &Scope, time: &Range<Minute>, step: Minute) -> Ag
 pub(super) async fn exact_groups(scope: &Scope, aggregate: Aggregate) -> Result<Groups, QueryError> {
     let mut answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
     let warnings = &answer.warnings;
-    if warnings.truncated.is_some() || (warnings.approximate && !warnings.plain_roles) {
+    if warnings.truncated.is_some() || warnings.approximate {
         return Err(QueryError::TooLarge("there are too many series to look for incidents".into()));
     }
 

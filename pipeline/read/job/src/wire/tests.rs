@@ -1,16 +1,17 @@
-//! Jobs and outcomes survive the wire, also those of the previous release.
+//! Jobs and outcomes survive the wire.
 
+use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    self, BlockRef, CountsJob, DigestLookup, DigestSection, FoundTraces, NamedTrace, OutOfRangeBlocks,
-    RareTraces, RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, StoredSamples,
-    SummariesKind, TraceSubset, TracesKind,
+    BlockRef, CountsJob, DigestLookup, DigestSection, FoundSeries, FoundTraces, NamedTrace, OutOfRangeBlocks,
+    RareTraces, RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, Search, Sources, StartWindow,
+    StoredSamples, TraceSubset, TracesKind,
 };
 
 use super::*;
 
-fn search(query: &str) -> Search {
+fn search() -> Search {
     let kind = Some(Kind::Traces(TracesKind { limit: 20, spans_max: 3 }));
-    Search { tenant: "shop".into(), query: query.into(), start: 10, end: 20, kind }
+    Search { tenant: "shop".into(), query: "{ }".into(), start: 10, end: 20, kind }
 }
 
 fn blocks() -> Vec<ScanBlock> {
@@ -29,7 +30,8 @@ fn sources(joint_tenants: &[&str]) -> Sources {
 fn full_traces(sources: Sources, seeds: TraceSeeds) -> Task {
     let out_of_range = Some(OutOfRangeBlocks::default());
     let is_gap = matches!(seeds, TraceSeeds::During(_));
-    Task::FullTraces(FullTraceScan { sources, near: None, out_of_range, seeds, is_gap, may_split: false })
+    let near = is_gap.then_some(UnixNanos(5)..UnixNanos(25));
+    Task::FullTraces(FullTraceScan { sources, near, out_of_range, seeds, is_gap, may_split: !is_gap })
 }
 
 fn named_trace(joint_tenants: &[&str]) -> Task {
@@ -67,73 +69,44 @@ fn every_kind_of_job_arrives_as_it_was_sent() {
         subjob(),
         Task::Draw(Draw { blocks: blocks(), picks: RowGroupPicks { first: 0.5, step: 2.0 } }),
         Task::Tail(internal::TailJob::default()),
+        Task::Fetch(TraceFetch {
+            sources: sources(&["shop", "mail"]),
+            near: Some(UnixNanos(5)..UnixNanos(25)),
+            out_of_range: None,
+        }),
     ];
     tasks.extend(digest_tasks());
 
-    let mut jobs = Vec::new();
-    for query in ["{ }", "{ span:selfTime > 1s }", "{ span:request }"] {
-        jobs.extend(tasks.iter().map(|task| Job { search: search(query), task: task.clone() }));
-    }
-
-    let near = Some(UnixNanos(5)..UnixNanos(25));
-    jobs.push(Job {
-        search: Search { kind: Some(Kind::Summaries(SummariesKind::default())), ..search("") },
-        task: Task::Fetch(TraceFetch { sources: sources(&["shop", "mail"]), near, out_of_range: None }),
-    });
-
-    for job in jobs {
+    for task in tasks {
+        let job = Job { search: search(), task };
         assert_eq!(Job::of_message(job.clone().into_message()), Ok(job));
     }
 }
 
 #[test]
-fn release_0_6_has_the_search_of_a_subjob_or_a_named_trace_inside_these() {
-    for task in [subjob(), named_trace(&[])] {
-        let job = Job { search: search("{ }"), task };
-        let mut sent = job.clone().into_message();
-        let real = sent.search.replace(Search { kind: None, ..search("{ }") });
-        if let Some(subset) = &mut sent.subset {
-            subset.search = real;
-        } else {
-            sent.named.as_mut().unwrap().search = real;
-        }
-
-        assert_eq!(Job::of_message(sent), Ok(job));
-    }
-}
-
-#[test]
-fn a_message_without_a_search_is_invalid() {
-    assert_eq!(Job::of_message(SearchJob::default()), Err(InvalidJob::NoSearch));
+fn a_message_that_lacks_a_part_is_invalid() {
+    assert_eq!(Job::of_message(SearchJob::default()), Err(InvalidJob("search")));
+    assert_eq!(Job::of_message(SearchJob { search: Some(search()), task: None }), Err(InvalidJob("task")));
+    assert_eq!(Task::of_message(TaskMessage::Draw(internal::Draw::default())), Err(InvalidJob("picks")));
 }
 
 #[test]
 fn every_follow_up_arrives_apart_from_the_results() {
-    let [samples, lookup, counts] = digest_tasks();
     let series = || vec![Found::Series(FoundSeries::default())];
     let traces = || vec![Found::Traces(FoundTraces::default())];
 
-    for (task, results, follow_up) in [
-        (&counts, series(), Some(FollowUp::Gaps(Vec::new()))),
-        (&samples, series(), Some(FollowUp::Gaps(Vec::new()))),
-        (&counts, series(), Some(FollowUp::DurationBounds(Default::default()))),
-        (&counts, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
-        (&counts, Vec::new(), Some(FollowUp::Declined)),
-        (&counts, Vec::new(), Some(FollowUp::TooLarge)),
-        (&lookup, Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),
-        (&subjob(), traces(), Some(FollowUp::Split(vec![internal::Subjob::default()]))),
-        (&subjob(), traces(), None),
+    for (results, follow_up) in [
+        (series(), Some(FollowUp::Gaps(Vec::new()))),
+        (series(), Some(FollowUp::DurationBounds(Default::default()))),
+        (series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
+        (Vec::new(), Some(FollowUp::Declined)),
+        (Vec::new(), Some(FollowUp::TooLarge)),
+        (Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),
+        (traces(), Some(FollowUp::Split(vec![internal::Subjob::default()]))),
+        (traces(), None),
     ] {
         let outcome = JobOutcome { results, follow_up };
-        assert_eq!(JobOutcome::of_parts(task, outcome.clone().into_parts()), outcome);
-    }
-}
-
-#[test]
-fn a_querier_that_names_no_follow_up_for_a_digest_has_declined() {
-    for task in digest_tasks() {
-        let nothing = vec![Found::Traces(FoundTraces::default())];
-        assert_eq!(JobOutcome::of_parts(&task, nothing), JobOutcome::declined());
+        assert_eq!(JobOutcome::of_parts(outcome.clone().into_parts()), outcome);
     }
 }
 
@@ -141,6 +114,6 @@ fn a_querier_that_names_no_follow_up_for_a_digest_has_declined() {
 fn subjobs_in_several_parts_are_one_follow_up() {
     let part = Found::Subjobs(Subjobs { jobs: vec![internal::Subjob::default()] });
 
-    let outcome = JobOutcome::of_parts(&subjob(), vec![part.clone(), part]);
+    let outcome = JobOutcome::of_parts(vec![part.clone(), part]);
     assert_eq!(outcome.follow_up, Some(FollowUp::Split(vec![internal::Subjob::default(); 2])));
 }

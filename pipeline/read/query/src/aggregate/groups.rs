@@ -194,7 +194,7 @@ impl Groups {
     }
 }
 
-/// Tempo and older queriers answer with the status in place of the outcome.
+/// A query without role fields has the status in place of the outcome.
 fn is_failure(label: &LabelKey) -> bool {
     match label {
         LabelKey::Text(outcome) => &**outcome == Outcome::Failed.name(),

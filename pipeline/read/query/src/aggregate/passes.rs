@@ -223,7 +223,6 @@ impl PassPlanner {
             exemplars_max: if has_exemplars { EXEMPLAR_PER_SERIES } else { 0 },
             series_max: u32::try_from(series_max).unwrap_or(u32::MAX),
             sketches: true,
-            packed_sketches: true,
             limits_joins: false,
             rare_exemplars_only: false,
             sample: None,

@@ -451,8 +451,7 @@ impl<'a> JobRunner<'a> {
 
     fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {
         let PlannedJob { shard, work, .. } = job;
-        let SearchJobAnswer { mut outcome, metrics, permit, is_plain } = answer;
-        self.warnings.plain_roles |= is_plain;
+        let SearchJobAnswer { mut outcome, metrics, permit } = answer;
         self.groups[self.shards[shard].group].run.renumber(&mut outcome.results);
         self.shards[shard].totals.count(&metrics, &work);
         self.note_continued_traces(shard, &work, metrics.assembled_start_min);
@@ -479,6 +478,9 @@ impl<'a> JobRunner<'a> {
                 self.late_check_answered(shard, time, &std::mem::take(&mut outcome.results))?
             }
             (_, Some(follow_up)) => self.follow(shard, &work, follow_up)?,
+            (Work::Rollups(_) | Work::Lookup(_) | Work::Samples(_), None) => {
+                return Err(QueryError::unexpected_answer());
+            }
             (_, None) => {}
         }
 

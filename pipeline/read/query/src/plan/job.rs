@@ -154,7 +154,6 @@ impl Planner<'_> {
             TracePart::Slowest { time, .. } => TraceSeeds::During(time.clone()),
             TracePart::Ongoing(instant) => TraceSeeds::Ongoing(instant.start.before(SLACK)..instant.start),
             TracePart::Named { id, time, .. } => TraceSeeds::Named(Box::new(NamedTrace {
-                search: None,
                 trace_id: id.clone(),
                 start: time.start.0,
                 end: time.end.0,

@@ -193,7 +193,7 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
         (_, Reason::Tenants) => "Ask one tenant at a time.",
         (_, Reason::Disabled) => "Set `VIVACE_QUERY_FRONTEND_DIGESTS_ENABLED=true`.",
         (AccessPath::Rollups | AccessPath::Calls | AccessPath::StoredSamples, Reason::Declined) => {
-            "The log of the queriers says why, unless they are of an earlier release."
+            "The log of the queriers says why."
         }
         _ => return None,
     };

@@ -2,6 +2,7 @@
 //! Owns: the choice of the querier, retries, the number of jobs at the same time.
 //! Does not own: reading answers (`dispatch/job`), planning again (`replan`).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::{Code, Status};
@@ -9,6 +10,7 @@ use tracing::field::Empty;
 use tracing::{Instrument, debug, info_span};
 use vivace_compute::{FairSemaphore, TenantContext};
 use vivace_proto::internal::{BLOCK_METADATA, is_out_of_time};
+use vivace_proto::version::is_other_version;
 use vivace_runtime::GrpcClient;
 
 use super::Queriers;
@@ -45,6 +47,7 @@ impl JobFailure {
     fn of(status: Status) -> Self {
         let message = status.message().to_owned();
         match status.code() {
+            _ if is_other_version(&status) => Self::Query(QueryError::OtherVersion),
             Code::FailedPrecondition => Self::Stale(message),
             Code::OutOfRange if is_out_of_time(&status) => Self::Query(QueryError::OutOfTime(message)),
             Code::OutOfRange => Self::Query(QueryError::TooLarge(message)),
@@ -175,19 +178,21 @@ impl Dispatcher {
                 self.queriers.report_loss(&member);
             }
 
-            let gives_way = status.code() == Code::ResourceExhausted
-                && without_memory == WithoutMemory::Fails
-                && tried.len() + 1 >= self.queriers.reachable();
-            // During an upgrade, a single querier may be new enough.
-            let may_find_newer =
-                status.code() == Code::Unimplemented && tried.len() + 1 < self.queriers.reachable();
-            if gives_way || !(may_find_newer || should_retry(&status, tried.len())) {
+            let retries = tried.len();
+            tried.push(Arc::clone(&member));
+
+            // Only a querier that was not tried yet can have our version, or memory to spare.
+            let needs_another = is_other_version(&status)
+                || (status.code() == Code::ResourceExhausted && without_memory == WithoutMemory::Fails);
+            if needs_another && !self.queriers.has_untried(&tried) {
+                return Err(JobFailure::of(status));
+            }
+            if !is_other_version(&status) && !should_retry(&status, retries) {
                 return Err(JobFailure::of(status));
             }
 
             debug!(querier = member.address, code = ?status.code(), message = status.message(), "job failed; trying again");
             self.metrics.retries.inc();
-            tried.push(member);
         }
     }
 }
@@ -204,7 +209,6 @@ fn should_retry(status: &Status, retries: usize) -> bool {
         // The querier panicked, most likely on data that makes others panic, too.
         Code::Internal if !GrpcClient::is_disconnected(status) => retries == 0,
         Code::ResourceExhausted => retries < MEMORY_RETRIES_MAX,
-        // Also if the querier is too old for the job or a block (`Unimplemented`): another one may be newer.
         _ => retries < RETRIES_MAX,
     }
 }

@@ -26,7 +26,7 @@ const CONTEXT: Duration = Duration::from_secs(30);
 const SPLIT_AGE_MIN: Duration = Duration::from_mins(3);
 /// It is in the window of this long ago at the earliest, which bounds a first round.
 const SPLIT_AGE_MAX: Duration = Duration::from_mins(15);
-/// The search of a job. Queriers that cannot count a tail refuse it, because they do not know roles.
+/// The search of a job. Its plan is one of full traces, as the roles of a tail need.
 const QUERY: &str = "{ } | count_over_time() by (span:request)";
 
 /// What all jobs of a round have in common.

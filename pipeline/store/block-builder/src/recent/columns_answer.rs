@@ -25,7 +25,7 @@ use vivace_spans::{
     ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_extents, trace_runs, with_element_keys,
     with_only_exceptions,
 };
-use vivace_traceql_evaluation::{PlanKind, Relevant, ScanPlan, Spans, unmark};
+use vivace_traceql_evaluation::{PlanKind, Relevant, ScanPlan, Spans};
 
 use super::error::{RecentError, RecentStream};
 use super::segment_range::SegmentRange;
@@ -226,17 +226,12 @@ impl Scan {
     }
 
     fn new(request: RecentColumnsRequest, budget: &WorkBudget) -> Result<Self, RecentError> {
-        let mut search = request.search.ok_or_else(|| RecentError::Invalid("no search".into()))?;
-        unmark(&mut search);
-        if search.kind.is_none() {
-            return Err(RecentError::UnknownKind);
-        }
+        let search = request.search.ok_or_else(|| RecentError::Invalid("no search".into()))?;
         let tenant = search.tenant.parse()?;
         let plan = ScanPlan::with_budget(&search, budget)?;
         let mut columns = plan.columns();
         columns.fixed.extend([TRACE_ID, START_TIME]);
-        // Queriers that do not know the hint for facets assemble full traces.
-        if plan.needs_full_trace() || plan.hints().facets {
+        if plan.needs_full_trace() {
             columns.fixed.extend(ASSEMBLE_COLUMNS);
         }
         // Stretches divide traces, so the querier numbers their spans.

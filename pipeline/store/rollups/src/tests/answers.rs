@@ -60,10 +60,7 @@ async fn any_step_and_range_scans_only_the_periods_that_it_cuts() {
     }
 
     // Packed sketches are equal as bytes where no gap divides an interval.
-    let mut packed = series(queries[2], &HOURS, HOUR);
-    if let Some(Kind::Series(kind)) = &mut packed.kind {
-        kind.packed_sketches = true;
-    }
+    let packed = series(queries[2], &HOURS, HOUR);
     let sketches = |found: Found| {
         let Found::Series(found) = found else { panic!("unexpected result: {found:?}") };
         let by_labels =

@@ -53,14 +53,13 @@ impl CompiledQuery {
         let mut compiled = match output {
             Kind::Traces(kind) => Self::traces(TraceOrder::Newest, kind, query),
             Kind::SlowestTraces(kind) => Self::traces(TraceOrder::Slowest, kind, query),
-            Kind::Series(kind) | Kind::ExtrapolatedSeries(kind) => Self::series(kind, query),
+            Kind::Series(kind) => Self::series(kind, query),
             Kind::TagNames(kind) => Self::tag_names(kind, query),
             Kind::TagValues(kind) => Self::tag_values(kind, query),
             Kind::Summaries(kind) => Self::summaries(kind),
             Kind::Draw(_) => Self::draw(query),
             Kind::Rows(kind) => Self::rows(*kind, query),
             Kind::Spans(kind) => Self::spans(kind, query),
-            Kind::Extended(_) | Kind::WithRoles(_) | Kind::WithRevisedRoles(_) => Err(no_kind()),
         }?;
         match output {
             Kind::Summaries(_) => {}
@@ -85,12 +84,11 @@ impl CompiledQuery {
     pub(super) fn of_search(search: &Search) -> Result<Self, EvalError> {
         let text = &search.query;
         match &search.kind {
-            None | Some(Kind::Extended(_) | Kind::WithRoles(_) | Kind::WithRevisedRoles(_)) => Err(no_kind()),
+            None => Err(EvalError::Query("the search does not say what it is for".into())),
             Some(
                 output @ (Kind::Traces(_)
                 | Kind::SlowestTraces(_)
                 | Kind::Series(_)
-                | Kind::ExtrapolatedSeries(_)
                 | Kind::Draw(_)
                 | Kind::Rows(_)
                 | Kind::Spans(_)),
@@ -222,7 +220,7 @@ impl CompiledQuery {
             series_max: kind.series_max as usize,
             sketches: kind.sketches,
             // Each cell of a sample has moments.
-            packs_sketches: kind.packed_sketches && kind.sample.is_none() && !kind.from_samples,
+            packs_sketches: kind.sample.is_none() && !kind.from_samples,
             rare_exemplars_only: kind.rare_exemplars_only,
             ratios: kind.extrapolation.as_ref().map(|it| ratios(it, &mut output_columns)),
         };
@@ -381,10 +379,6 @@ fn is_subset(spans: &Pipeline, others: &Pipeline) -> bool {
     let Some((own, others)) = spans.as_filter().zip(others.as_filter()) else { return false };
     let mut own = own.conjuncts();
     others.conjuncts().all(|required| own.any(|condition| condition == required))
-}
-
-fn no_kind() -> EvalError {
-    EvalError::Query("the search does not say what it is for".into())
 }
 
 fn spans_of(query: &Query) -> Result<&Pipeline, EvalError> {

@@ -119,7 +119,7 @@ impl SeriesMerger {
                 partial.total() / self.pipelines[0].unit;
         }
         let counts = attributes.into_iter().filter_map(|(name, (spans, values))| {
-            // Older queriers also return values of the trace, which may be incomplete or hidden by a mask.
+            // Tempo also returns values of the trace, which may be incomplete or hidden by a mask.
             let attribute = Attribute::parse(name).ok().filter(|it| !it.needs_trace())?;
             let values = values.into_iter().map(|(value, count)| (value.literal(), count)).collect();
             Some(ValueCounts { attribute, spans, values })

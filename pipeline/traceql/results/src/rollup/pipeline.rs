@@ -18,7 +18,6 @@ use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
 use crate::collect::series::{BUCKET, buckets, label, series_limit};
-use crate::packed_sketch::unpack;
 
 /// A byte of an encoded sketch takes about this many in a partial series.
 const SKETCH_GROWTH: usize = 12;
@@ -51,10 +50,8 @@ pub(super) struct PipelineSums {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Output {
     Folded(Fold),
-    /// They are packed only if the search asks for that.
-    Sketches {
-        are_packed: bool,
-    },
+    /// A packed sketch for each step.
+    Sketches,
     /// Sketches, too. They become a series for each bucket.
     Buckets,
 }
@@ -106,20 +103,11 @@ impl PipelineSums {
     /// One for each pipeline of a search. None if it is of another kind, or if a label is no dimension.
     pub(super) fn of_search(kind: &PlanKind, dimensions: &[Attribute]) -> Option<Vec<Self>> {
         match kind {
-            PlanKind::Series {
-                pipelines,
-                grid,
-                exemplars_max,
-                series_max,
-                sketches,
-                packs_sketches,
-                ratios,
-                ..
-            } => {
+            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches, ratios, .. } => {
                 let of_pipeline = |(function, by): &(MetricsFunction, Vec<Attribute>)| {
                     let measured = function.attribute().map(|attribute| &attribute.target);
                     Some(Self {
-                        output: Output::of(function, *sketches, *packs_sketches),
+                        output: Output::of(function, *sketches),
                         sums_self_times: measured == Some(&Target::Intrinsic(Intrinsic::SelfTime)),
                         extrapolates: ratios.is_some(),
                         series_max: series_limit(*series_max),
@@ -356,9 +344,7 @@ impl PipelineSums {
             sums.series.pipeline = pipeline;
             match self.output {
                 Output::Folded(fold) => finished.push(sums.into_folded(fold)),
-                Output::Sketches { are_packed } => {
-                    finished.push(sums.into_sketches(are_packed, &mut self.bins))
-                }
+                Output::Sketches => finished.push(sums.into_sketches(&mut self.bins)),
                 Output::Buckets => finished.extend(sums.into_buckets(&mut self.bins)),
             }
         }
@@ -370,10 +356,10 @@ impl PipelineSums {
 }
 
 impl Output {
-    fn of(function: &MetricsFunction, has_sketches: bool, packs_sketches: bool) -> Self {
+    fn of(function: &MetricsFunction, has_sketches: bool) -> Self {
         let is_sketched = has_sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         match Measure::of(function) {
-            _ if is_sketched => Self::Sketches { are_packed: packs_sketches },
+            _ if is_sketched => Self::Sketches,
             Measure { bucketed: true, .. } => Self::Buckets,
             Measure { fold, .. } => Self::Folded(fold),
         }
@@ -382,8 +368,7 @@ impl Output {
     /// The memory of the durations of a step, and of what they become in a partial series.
     fn bytes_of(self, sketch: &SketchSum) -> usize {
         let grown_bytes = match self {
-            Self::Folded(_) | Self::Sketches { are_packed: true } => 0,
-            Self::Sketches { are_packed: false } => sketch.bytes(),
+            Self::Folded(_) | Self::Sketches => 0,
             Self::Buckets => sketch.bytes().min(BUCKETS_BYTES_MAX),
         };
         sketch.bytes() + grown_bytes * SKETCH_GROWTH
@@ -406,7 +391,7 @@ impl SeriesSums {
         self.series
     }
 
-    fn into_sketches(mut self, are_packed: bool, bins: &mut Bins) -> PartialSeries {
+    fn into_sketches(mut self, bins: &mut Bins) -> PartialSeries {
         for step in self.steps {
             step.sketch.add_to(bins);
             let sketch = bins.take_packed().into_bytes();
@@ -416,9 +401,6 @@ impl SeriesSums {
             }
         }
 
-        if !are_packed {
-            unpack(&mut self.series);
-        }
         self.series
     }
 

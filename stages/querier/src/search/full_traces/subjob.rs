@@ -67,7 +67,7 @@ impl Subset {
         }
 
         let trace_ids = self.ids.into_iter().flat_map(u128::to_be_bytes).collect();
-        Subjob { subset: Some(TraceSubset { search: None, row_groups: self.row_groups, trace_ids }), ..job }
+        Subjob { subset: Some(TraceSubset { row_groups: self.row_groups, trace_ids }), ..job }
     }
 
     /// Those of its traces that may match.

@@ -154,8 +154,6 @@ pub(crate) struct SearchJobAnswer {
     pub(crate) metrics: SearchJobMetrics,
     /// Memory of the parts.
     pub(crate) permit: MemoryPermit,
-    /// It is the answer of an older querier to the nearest search without role fields.
-    pub(crate) is_plain: bool,
 }
 
 impl SearchJobAnswer {
@@ -187,8 +185,7 @@ impl SearchJobAnswer {
 
     /// Adds the answer for other blocks, or for another time.
     pub(crate) fn merge(&mut self, other: Self) {
-        let Self { outcome, metrics, permit, is_plain } = other;
-        self.is_plain |= is_plain;
+        let Self { outcome, metrics, permit } = other;
         self.outcome.results.extend(outcome.results);
         self.permit.merge(permit);
 
@@ -299,8 +296,8 @@ impl Dispatchable for Job {
 
             // Only the last part has metrics.
             if let Some(metrics) = part.metrics {
-                let outcome = JobOutcome::of_parts(&self.task, parts);
-                return Ok(SearchJobAnswer { outcome, metrics, permit, is_plain: false });
+                let outcome = JobOutcome::of_parts(parts);
+                return Ok(SearchJobAnswer { outcome, metrics, permit });
             }
         }
 
