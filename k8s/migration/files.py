@@ -41,6 +41,7 @@ BY_HAND = "Nothing is converted. docs/guides/migrate-from-tempo.md says how to m
 # The top of a ConfigMap or Secret, in YAML or JSON. Its text is not parsed, since a configuration may have templates.
 WRAPPER = re.compile(r'(^kind|"kind"): *"?(ConfigMap|Secret|List)\b', re.MULTILINE)
 UNWRAP = "Save the file that is in it. For tempo.yaml:\nkubectl get configmap NAME -o jsonpath='{.data.tempo\\.yaml}'"
+WRONG_ENCODING = "the text is neither UTF-8 nor UTF-16 with a byte order mark. Save the file as UTF-8."
 
 
 class Unreadable(Exception):
@@ -210,15 +211,21 @@ def text_of(name: str) -> str:
 def decoded(name: str) -> str:
     try:
         data = sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes()
-        # PowerShell writes UTF-16 with `>`.
-        if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-            return data.decode("utf-16")
-    except (OSError, UnicodeDecodeError) as problem:
-        raise Unreadable(f"{name} cannot be read: {getattr(problem, 'strerror', None) or problem}") from problem
+    except OSError as problem:
+        raise Unreadable(f"{name} cannot be read: {problem.strerror or problem}") from problem
+
+    # PowerShell writes UTF-16 with `>`.
+    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
     try:
-        return data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        return data.decode("cp1252", errors="replace")
+        text = data.decode(encoding)
+    except UnicodeDecodeError as problem:
+        line = problem.object.count(b"\n", 0, problem.start) + 1
+        raise Unreadable(f"{name}, line {line}: {WRONG_ENCODING}") from problem
+
+    # UTF-16 without a mark can be valid UTF-8, in which every other character is NUL.
+    if "\0" in text:
+        raise Unreadable(f"{name}: {WRONG_ENCODING}")
+    return text
 
 
 def documents(text: str, name: str, notes: list[str]) -> list[Values]:

@@ -22,7 +22,6 @@ NESTED = textwrap.indent(TEXT, "    ")
 FORMS = {
     "Windows": b"\xef\xbb\xbf" + TEXT.replace("\n", "\r\n").encode(),
     "PowerShell": TEXT.encode("utf-16"),
-    "Latin-1": f"# Zürich\n{TEXT}".encode("latin-1"),
     "helm get values": "USER-SUPPLIED VALUES:\n" + yaml.safe_dump(VALUES).replace(": 20000000\n", ": 2e+07\n"),
     "JSON": json.dumps(VALUES, indent="\t"),
     "documents": "---\n# nothing\n---\n" + yaml.safe_dump_all([FIRST, SECOND]) + "---\n",
@@ -49,6 +48,13 @@ def saved(folder: Path, content: str | bytes, name: str = "values.yaml") -> str:
 @pytest.mark.parametrize("form", FORMS)
 def test_each_form_gives_the_same_values(form: str, tmp_path: Path) -> None:
     assert convert(files.read([saved(tmp_path, FORMS[form])])[0]).new.values == NEW
+
+
+@pytest.mark.parametrize("encoding, place", [("cp1252", ", line 2"), ("utf-16-le", ""), ("utf-32", "")])
+def test_another_encoding_is_named_and_not_guessed(encoding: str, place: str, tmp_path: Path) -> None:
+    name = saved(tmp_path, ("a: 1\nb: Zürich\n" if place else TEXT).encode(encoding))
+    with pytest.raises(files.Unreadable, match=f"values.yaml{place}: .* Save the file as UTF-8"):
+        files.read([name])
 
 
 def test_later_files_count_more(tmp_path: Path) -> None:

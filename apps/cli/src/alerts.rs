@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use clap::Subcommand;
 use vivace_api::alerts::NewAlerts;
 use vivace_api::saved::AppliedAlerts;
+use vivace_runtime::decode_text;
 
 use super::Options;
 use super::api::{Api, QUERY_API, print_indented};
@@ -77,7 +78,6 @@ async fn apply(api: &Api, path: &Path, prune: bool, terminal: Terminal) -> Resul
     Ok(api.output(out, api.page(&["saved"], &Vec::new())))
 }
 
-/// PowerShell redirects output as UTF-16.
 fn read(path: &Path) -> Result<String> {
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(std::io::stdin())
@@ -88,11 +88,5 @@ fn read(path: &Path) -> Result<String> {
     source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     anyhow::ensure!(bytes.len() as u64 <= FILE_BYTES_MAX, "it has more than {} MiB", FILE_BYTES_MAX >> 20);
 
-    let unit_of = match bytes.as_slice() {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8(bytes).context("save it as UTF-8"),
-    };
-    let units: Vec<_> = bytes.as_chunks().0.iter().map(|pair| unit_of(*pair)).collect();
-    String::from_utf16(&units).context("save it as UTF-8")
+    Ok(decode_text(&bytes)?)
 }

@@ -106,6 +106,9 @@ fn service_setting(unit: &Unit, variable: &str) -> Result<String> {
     let settings_file = EnvironmentFile::new(&String::from_utf8_lossy(&content));
 
     let written = settings_file.value(variable).context(SETTINGS_FILE)?;
+    let is_damaged = written.as_ref().is_some_and(|value| value.contains(char::REPLACEMENT_CHARACTER));
+    ensure!(!is_damaged, "{variable} in {SETTINGS_FILE} is not UTF-8: save the file as UTF-8");
+
     Ok(written.as_ref().or(unit.environment.get(variable)).map_or("", |value| value.trim()).to_owned())
 }
 
@@ -204,12 +207,13 @@ fn edit<T>(path: &Path, apply: impl FnOnce(&mut CredentialsFile) -> Result<T, Ed
     let (content, ownership) =
         atomic_file::read(&target)?.unwrap_or_else(|| (Vec::new(), Ownership::new(None, NEW_FILE_MODE)));
 
-    let mut file = CredentialsFile::from_bytes(&content);
+    let mut file = CredentialsFile::from_bytes(&content)
+        .with_context(|| format!("{} is not changed", path.display()))?;
     let result = apply(&mut file);
     warn_of_mistakes(path, &file);
     let result = result.with_context(|| format!("{} is not changed", path.display()))?;
 
-    atomic_file::write(&target, &file.to_bytes(), &ownership)?;
+    atomic_file::write(&target, file.text().as_bytes(), &ownership)?;
     Ok(result)
 }
 

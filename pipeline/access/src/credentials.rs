@@ -12,7 +12,6 @@ use vivace_model::TenantId;
 use vivace_traceql_evaluation::VisibleSpans;
 
 use crate::edit_error::EditError;
-use crate::encoding::has_invalid_bytes;
 use crate::entries::{self, Entries, Entry, WrittenTenants};
 use crate::permissions::{ALL, Mask, Permissions, Tenants, Verb};
 use crate::random::random_bytes;
@@ -72,10 +71,6 @@ impl Credentials {
         let Entry { secrets, certificates, tenants, verbs, mask } = entry;
         if secrets.is_empty() && certificates.is_empty() {
             return Err("it needs secrets or certificates".into());
-        }
-        // A mask such as `!= "Müller"` would hide nothing.
-        if has_invalid_bytes(name) || certificates.iter().chain(mask).any(|text| has_invalid_bytes(text)) {
-            return Err("it has a byte that is not UTF-8: save the file as UTF-8".into());
         }
         if name.contains(':') {
             return Err("a name with a colon cannot be used for basic authentication".into());

@@ -6,11 +6,10 @@ use std::path::Path;
 
 use serde_json::json;
 use vivace_model::TenantId;
-use vivace_runtime::WatchedError;
+use vivace_runtime::{EncodingError, WatchedError, decode_text, read_file};
 
 use crate::credentials::{Credentials, new_entry, new_secret};
 use crate::edit_error::EditError;
-use crate::encoding;
 use crate::entries::{self, Entry, WrittenTenants};
 use crate::permissions::Verb;
 use crate::secret_hash::SecretHash;
@@ -27,15 +26,17 @@ impl CredentialsFile {
     /// Reads a file as a server does, also if it has mistakes.
     ///
     /// # Errors
-    /// If it cannot be read, or is too large.
+    /// If it cannot be read, is too large, or has another encoding than UTF-8 or UTF-16.
     pub fn read(path: &Path) -> Result<Self, WatchedError> {
-        encoding::read(path).map(Self::new)
+        read_file(path).map(Self::new)
     }
 
     /// Reads the content of a file, also if it has mistakes.
-    #[must_use]
-    pub fn from_bytes(content: &[u8]) -> Self {
-        Self::new(encoding::decode(content))
+    ///
+    /// # Errors
+    /// If it has another encoding than UTF-8 or UTF-16.
+    pub fn from_bytes(content: &[u8]) -> Result<Self, EncodingError> {
+        decode_text(content).map(Self::new)
     }
 
     fn new(text: String) -> Self {
@@ -44,8 +45,8 @@ impl CredentialsFile {
 
     /// The content, with all edits.
     #[must_use]
-    pub fn to_bytes(&self) -> Vec<u8> {
-        encoding::encode(&self.text)
+    pub fn text(&self) -> &str {
+        &self.text
     }
 
     /// The valid entries, by name.
@@ -282,17 +283,13 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_of_latin_1_counts_only_outside_of_comments() {
-        let comment = b"# M\xfcller left\n";
-        let mask = b"  mask: '{ name != \"M\xfcller\" }'\n";
-        let [ann, bob] = [entry("ann", "a"), entry("bob", "b")].map(String::into_bytes);
+    fn a_file_in_utf_16_is_edited() {
+        let kept = entry("ann", "a") + "# Müller left\n";
+        let text = format!("\u{feff}{kept}{}", entry("bob", "b"));
+        let content: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
 
-        let mut file = CredentialsFile::from_bytes(&[&ann[..], comment, &bob, mask].concat());
-        assert!(admits(&file, "a") && !admits(&file, "b"));
-        assert_eq!(file.mistakes(), ["bob: it has a byte that is not UTF-8: save the file as UTF-8"]);
-
+        let mut file = CredentialsFile::from_bytes(&content).unwrap();
         file.revoke("bob").unwrap();
-        assert_eq!(file.to_bytes(), [&ann[..], comment].concat());
-        assert!(file.mistakes().is_empty());
+        assert_eq!(file.text(), kept);
     }
 }

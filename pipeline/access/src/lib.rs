@@ -9,7 +9,6 @@ mod config;
 mod credentials;
 mod credentials_file;
 mod edit_error;
-mod encoding;
 mod entries;
 mod guard;
 mod jwt;

@@ -14,10 +14,9 @@ use prometheus_client::registry::Registry;
 use tokio::time::sleep;
 use tracing::{error, info};
 use vivace_model::causes;
-use vivace_runtime::{ReadinessCheck, WatchedError};
+use vivace_runtime::{ReadinessCheck, WatchedError, read_file};
 
 use crate::credentials::Credentials;
-use crate::encoding;
 
 /// The reload interval while the file has a problem. An editor may just have been writing it.
 const RELOAD_AFTER_PROBLEM: Duration = Duration::from_secs(1);
@@ -36,7 +35,7 @@ pub(crate) struct CurrentCredentials {
 impl CurrentCredentials {
     /// Reads the file, which must have at least one valid entry.
     pub(crate) fn open(path: PathBuf) -> Result<Self, WatchedError> {
-        let credentials = Credentials::read(&encoding::read(&path)?);
+        let credentials = Credentials::read(&read_file(&path)?);
         if let Some(problem) = credentials.problem() {
             if credentials.entries.is_empty() {
                 return Err(WatchedError::Content { path, problem });
@@ -82,7 +81,7 @@ impl CurrentCredentials {
     }
 
     fn reload(&self, path: &Path) {
-        let credentials = match encoding::read(path) {
+        let credentials = match read_file(path) {
             Ok(text) => Credentials::read(&text),
             Err(error) => Credentials::unreadable(causes(&error)),
         };
@@ -159,7 +158,16 @@ mod tests {
             for (content, status_of_kept) in [
                 (Some(format!("{kept}{twice}{twice}").into_bytes()), 200),
                 (Some(format!("{kept}broken: [\n").into_bytes()), 200),
-                (Some([kept.as_bytes(), b"# M\xfcller left\nbroken: [\n"].concat()), 200),
+                (Some([kept.as_bytes(), b"# M\xfcller left\n"].concat()), 401),
+                (
+                    Some(
+                        format!("\u{feff}{kept}broken: [\n")
+                            .encode_utf16()
+                            .flat_map(u16::to_le_bytes)
+                            .collect(),
+                    ),
+                    200,
+                ),
                 (Some(Vec::new()), 401),
                 (Some(vec![0xff, 0xfe]), 401),
                 (None, 401),

@@ -23,6 +23,7 @@ mod secrets;
 mod server;
 mod supervisor;
 mod telemetry;
+mod text;
 mod tls;
 mod watched;
 mod yaml;
@@ -58,6 +59,7 @@ pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
 pub use telemetry::{
     LogFormat, LogThread, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry,
 };
+pub use text::{EncodingError, decode_text};
 pub use tls::{ClientCertificates, Tls, TlsOptions};
 pub use watched::{Watched, WatchedError, read_file};
 pub use yaml::{YamlError, from_yaml};

@@ -22,6 +22,7 @@ use tracing::{error, info};
 use vivace_compute::causes;
 
 use crate::ReadinessCheck;
+use crate::text::decode_text;
 
 /// Largest supported file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -263,7 +264,7 @@ impl<T: PartialEq> Watched<T> {
 /// The text of a file of at most 4 MiB.
 ///
 /// # Errors
-/// [`WatchedError`] if it cannot be read, or is larger.
+/// [`WatchedError`] if it cannot be read, is larger, or has an encoding that [`decode_text`] refuses.
 pub fn read_file(path: &Path) -> Result<String, WatchedError> {
     let failed = |source| WatchedError::Read { path: path.to_owned(), source };
     let bytes = std::fs::metadata(path).map_err(failed)?.len();
@@ -271,7 +272,9 @@ pub fn read_file(path: &Path) -> Result<String, WatchedError> {
         let problem = format!("it has {bytes} bytes, more than {FILE_BYTES_MAX}");
         return Err(WatchedError::content(path, problem));
     }
-    std::fs::read_to_string(path).map_err(failed)
+
+    let content = std::fs::read(path).map_err(failed)?;
+    decode_text(&content).map_err(|error| WatchedError::content(path, error.to_string()))
 }
 
 #[cfg(test)]

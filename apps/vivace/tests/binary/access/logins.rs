@@ -102,15 +102,30 @@ fn concurrent_edits_do_not_undo_each_other() {
 }
 
 #[test]
-fn a_revocation_keeps_a_comment_in_latin_1_and_the_files_beside() {
+fn a_revocation_keeps_comments_and_the_files_beside() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("credentials.yaml");
     let draft = folder.path().join("credentials.yaml.new");
-    let kept = [b"# M\xfcller left\n", run(&file, "new ann --verbs read").1.as_bytes()].concat();
+    let kept = ["# Müller left\n".as_bytes(), run(&file, "new ann --verbs read").1.as_bytes()].concat();
     fs::write(&file, [&kept, run(&file, "new bob --verbs read").1.as_bytes()].concat()).unwrap();
     fs::write(&draft, "a draft").unwrap();
 
     assert_eq!(["check", "list", "revoke bob"].map(|arguments| run(&file, arguments).0), [0, 0, 0]);
     assert_eq!(fs::read(&file).unwrap(), kept);
     assert_eq!(fs::read_to_string(&draft).unwrap(), "a draft");
+}
+
+#[test]
+fn a_file_in_latin_1_is_refused_and_not_changed() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("credentials.yaml");
+    let content = [b"# M\xfcller left\n", run(&file, "new ann --verbs read").1.as_bytes()].concat();
+    fs::write(&file, &content).unwrap();
+
+    for arguments in ["check", "revoke ann"] {
+        let output = access(&file, arguments).output().unwrap();
+        let complaint = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && complaint.contains("line 1 is neither UTF-8"), "{output:?}");
+    }
+    assert_eq!(fs::read(&file).unwrap(), content);
 }
