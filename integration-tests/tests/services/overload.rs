@@ -40,7 +40,6 @@ fn frugal() -> VivaceOptions {
         .set("VIVACE_DISTRIBUTOR_REQUEST_BYTES_MAX", "1MiB")
         .set("VIVACE_DISTRIBUTOR_INFLIGHT_BYTES_MAX", "4MiB")
         .set("VIVACE_LOG_SEGMENT_BYTES", "4MiB")
-        .set("VIVACE_COMPACTOR_INPUT_ROWS_MAX", "50000")
 }
 
 fn probing(vivace: &Vivace) -> Prober {

@@ -43,7 +43,7 @@ fn small_merges_share_their_round_trips_and_an_entry() {
         assert!(run_batch(&fixture, &mut state).await.is_empty());
         assert!(started.elapsed() < Duration::from_millis(1200), "{:?}", started.elapsed());
         let requests = fixture.store.fault_counts().calls;
-        assert!(requests <= 96 + 32 + 5, "{requests} requests for the inputs, outputs, layout and ledger");
+        assert!(requests <= 96 + 32 + 5, "{requests} requests for the inputs, outputs and ledger");
         assert_eq!((state.live().len(), state.sequence()), (32, 97));
         assert_eq!(fixture.spans().await, before);
         fixture.check().await;

@@ -180,7 +180,7 @@ impl IndexedUnit {
         self.extent(trace).is_some_and(|extent| extent.range().start >= range.end)
     }
 
-    /// Whether no other row group of the block has spans of a trace. In each layout, a trace that does not fit into a
+    /// Whether no other row group of the block has spans of a trace. In any block, a trace that does not fit into a
     /// row group is the first or the last trace of each of its row groups.
     pub(super) fn has_all_of_block(&self, trace: usize) -> bool {
         !self.unit.is_recent() && 0 < trace && trace + 1 < self.runs.len()
