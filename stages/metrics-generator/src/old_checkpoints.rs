@@ -25,12 +25,14 @@ pub(crate) async fn move_to_current_name(shared: &Shared, receiver: &NamedReceiv
         return;
     }
 
-    let context = shared.retries();
-    let mut retries = context.of("move the checkpoints of an earlier release");
-    while let Err(error) = move_folder(shared, &old_name, &receiver.name).await {
-        // The errors of a store name the file.
-        retries.after(&io::Error::other(causes(&error).replace(&old_name, HIDDEN))).await;
-    }
+    shared
+        .retries()
+        .until_success("move the checkpoints of an earlier release", || async {
+            let moved = move_folder(shared, &old_name, &receiver.name).await;
+            // The errors of a store name the file.
+            moved.map_err(|error| io::Error::other(causes(&error).replace(&old_name, HIDDEN)))
+        })
+        .await;
 }
 
 async fn move_folder(shared: &Shared, old_name: &str, name: &str) -> Result<(), Error> {

@@ -44,9 +44,10 @@ impl RetryContext {
     }
 
     /// Repeats a request to the store until it succeeds.
-    pub(crate) async fn until_success<T, F>(&self, action: &'static str, request: impl Fn() -> F) -> T
+    pub(crate) async fn until_success<T, E, F>(&self, action: &'static str, request: impl Fn() -> F) -> T
     where
-        F: Future<Output = Result<T, object_store::Error>>,
+        E: Error,
+        F: Future<Output = Result<T, E>>,
     {
         let mut retries = self.of(action);
         request
@@ -63,7 +64,7 @@ impl RetryContext {
 }
 
 impl Retries<'_> {
-    /// Reports a failure, and pauses. It serves attempts that borrow mutably, which a closure for `backon` cannot.
+    /// Reports a failure, and pauses. It serves loops whose attempts borrow mutably, or that do more than retry.
     pub(crate) fn after(&mut self, error: &dyn Error) -> Sleep {
         self.report(error);
         sleep(backoff::next_jittered(&mut self.pauses, &self.context.random))
