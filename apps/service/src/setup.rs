@@ -108,8 +108,18 @@ pub(crate) async fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> 
 }
 
 /// The server's certificate, if this command has installed it.
-pub(crate) fn installed_certificate(file: Option<&Path>) -> Result<Option<Chain>> {
+fn installed_certificate(file: Option<&Path>) -> Result<Option<Chain>> {
     file.filter(|file| *file == Path::new(CERTIFICATE)).map(Chain::read).transpose()
+}
+
+/// The first public host of the certificate that `vivace service setup` has installed, as in a URL.
+///
+/// # Errors
+/// If that certificate cannot be read.
+pub fn public_host(certificate_file: Option<&Path>) -> Result<Option<String>> {
+    let hosts = installed_certificate(certificate_file)?.as_ref().map(Chain::hosts).unwrap_or_default();
+    let host = hosts.into_iter().find(|host| !host.contains('*') && !LOCAL_HOSTS.contains(&host.as_str()));
+    Ok(host.map(|host| if host.contains(':') { format!("[{host}]") } else { host }))
 }
 
 /// The variables with which a command reaches the server after a setup.
@@ -121,7 +131,7 @@ pub(crate) fn client_variables(unit: &Unit, variables: &Variables) -> Result<Var
 
     let listen = settings.http_listen;
     let is_local = served.covers("localhost") && (listen.ip().is_unspecified() || listen.ip().is_loopback());
-    let host = if is_local { Some("localhost".to_owned()) } else { crate::public_host(certificate)? };
+    let host = if is_local { Some("localhost".to_owned()) } else { public_host(certificate)? };
     if let Some(host) = host {
         let endpoint = format!("https://{host}:{}{}", listen.port(), settings.http_api_prefix);
         client.insert(ENDPOINT_VARIABLE.to_owned(), endpoint);

@@ -1,8 +1,6 @@
 //! The unit `vivace.service`: its variables, its user, and restarts.
 //! Does not own: changing its files (`change`).
 
-use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::Command;
@@ -92,33 +90,8 @@ impl Unit {
         Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
     }
 
-    /// Replaces this process by a command of vivace, so it returns only why that failed.
-    pub(crate) fn execute(&self, arguments: &[OsString]) -> Result<Error> {
-        let mut variables = self.variables(&read_settings_file()?)?;
-        // The working folder stays the caller's, for the paths among the arguments.
-        if let Some(folder) = variables.get_mut("VIVACE_DATA_DIR") {
-            *folder = self.home.join(&folder).display().to_string();
-        }
-
-        // Another server may have another CA, and the prober must read where it writes.
-        let is_address = |argument: &OsString| {
-            ["--endpoint", "--otlp"].iter().any(|option| argument.to_string_lossy().starts_with(option))
-        };
-        if env::var_os(vivace_cli::ENDPOINT_VARIABLE).is_none() && !arguments.iter().any(is_address) {
-            match crate::setup::client_variables(self, &variables) {
-                Ok(defaults) => variables = defaults.into_iter().chain(variables).collect(),
-                // A restore must also work with a damaged certificate.
-                Err(error) => print_error(&format!("Warning: the server's address is unknown: {error:#}")),
-            }
-        }
-        variables.retain(|name, _| env::var_os(name).is_none());
-
-        let error = self.vivace()?.args(arguments).env("HOME", &self.home).envs(variables).exec();
-        Ok(Error::new(error).context("failed to run setpriv"))
-    }
-
     /// This program, as the service's user. As root, it would create files which the service cannot change.
-    fn vivace(&self) -> Result<Command> {
+    pub(crate) fn vivace(&self) -> Result<Command> {
         rustix::process::umask(0o027.into());
         let mut setpriv = Command::new("setpriv");
         setpriv.args(["--reuid", &self.user, "--regid", &self.group.to_string(), "--init-groups"]);
@@ -131,6 +104,10 @@ pub(crate) fn read_settings_file() -> Result<EnvironmentFile> {
     match fs::read_to_string(SETTINGS_FILE) {
         Ok(text) => Ok(EnvironmentFile::new(&text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(EnvironmentFile::new("")),
+        // systemd reads this file, and knows only UTF-8.
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            bail!("{SETTINGS_FILE} is not UTF-8: save it as UTF-8")
+        }
         Err(error) => Err(error).with_context(|| format!("failed to read {SETTINGS_FILE}")),
     }
 }
