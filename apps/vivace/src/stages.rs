@@ -8,6 +8,7 @@
 mod command;
 mod compactor;
 mod distributor;
+mod dry_run_store;
 mod ingester;
 mod metrics_generator;
 mod querier;

@@ -6,12 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use object_store::ObjectStore;
-use object_store::memory::InMemory;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 use vivace_ledger::{ledger_folder, write_blocks_readme};
-use vivace_model::{Random, causes};
+use vivace_model::Random;
 use vivace_runtime::{Dependency, Readiness, SharedRegistry, Supervisor};
 use vivace_storage::{MonitoredStore, StoreHealth, StoreRequests, check_conditional_writes, lasting_problem};
 
@@ -44,16 +42,6 @@ pub(crate) fn open_stores(
         anyhow::Ok(())
     });
     Ok(stores)
-}
-
-/// The store for a dry run. That also checks settings before the first start, so a missing folder counts as empty.
-pub(crate) fn open_for_dry_run(process: &ProcessConfig) -> Result<Arc<dyn ObjectStore>> {
-    let ProcessConfig { storage_url, data_dir, .. } = process;
-    if let Err(error) = vivace_storage::base(storage_url, data_dir) {
-        warn!(error = causes(&error), "the dry run takes the store as empty");
-        return Ok(Arc::new(InMemory::new()));
-    }
-    Ok(vivace_storage::open(storage_url, data_dir)?)
 }
 
 /// Asks the store for a listing, before any stage does, if one of `stages` needs the store. Returns whether it answers.
@@ -121,6 +109,7 @@ mod tests {
     use axum::Router;
     use axum::http::{Method, StatusCode, Uri};
     use object_store::aws::AmazonS3Builder;
+    use object_store::memory::InMemory;
     use object_store::path::Path;
     use object_store::{ObjectStoreExt, RetryConfig};
     use parking_lot::Mutex;

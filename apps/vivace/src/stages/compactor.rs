@@ -15,11 +15,11 @@ use vivace_model::{ByteSize, Limits, SystemClock};
 use vivace_runtime::Watched;
 
 use self::no_log::NoLog;
+use super::dry_run_store::open_for_dry_run;
 use super::{DryRun, LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
 use crate::last_backup::{self, BackupMetrics};
 use crate::overrides;
 use crate::settings::Settings;
-use crate::store_check::open_for_dry_run;
 
 /// A merge: its inputs as they are stored, and what is decoded of them.
 const MERGE_INPUTS: ByteSize = ByteSize::mib(480);

@@ -13,9 +13,9 @@ use vivace_metrics_generator::{Dependencies, FAIL_POINTS, Metrics, MetricsGenera
 use vivace_model::{ByteSize, Clock, Random, SystemClock};
 use vivace_operate::FolderRequests;
 
+use super::dry_run_store::open_for_dry_run;
 use super::{DryRun, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
 use crate::settings::Settings;
-use crate::store_check::open_for_dry_run;
 use crate::{kafka_tokens, overrides};
 
 /// Some 100,000 series, and what is known of the spans of five minutes, at 5,000 a second.
