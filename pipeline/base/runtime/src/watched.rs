@@ -274,7 +274,7 @@ pub fn read_file(path: &Path) -> Result<String, WatchedError> {
     }
 
     let content = std::fs::read(path).map_err(failed)?;
-    decode_text(&content).map_err(|error| WatchedError::content(path, error.to_string()))
+    decode_text(&content).map_err(|error| WatchedError::content(path, error))
 }
 
 #[cfg(test)]
