@@ -57,7 +57,7 @@ impl ResultCache {
     }
 
     /// Splits a job by blocks. None if its results cannot be merged from those of single blocks, or are not cached.
-    pub(crate) fn by_block(&self, work: &Work, job: &Job) -> Option<Vec<BlockJob>> {
+    pub(crate) fn by_block(&self, work: &Work, job: &Job, is_comparison: bool) -> Option<Vec<BlockJob>> {
         self.answers.as_ref()?;
 
         match (work, &job.task) {
@@ -65,12 +65,14 @@ impl ResultCache {
                 let blocks = scan.blocks.iter().zip(&sources.blocks);
                 Some(
                     blocks
-                        .filter_map(|(block, scanned)| BlockJob::of_block(&job.search, block, scanned))
+                        .filter_map(|(block, scanned)| {
+                            BlockJob::of_block(&job.search, block, scanned, is_comparison)
+                        })
                         .collect(),
                 )
             }
             (Work::Subjob(planned), Task::Subjob(subjob)) => {
-                Some(Vec::from_iter(BlockJob::of_subjob(&job.search, &planned.block, subjob)))
+                Some(Vec::from_iter(BlockJob::of_subjob(&job.search, &planned.block, subjob, is_comparison)))
             }
             (Work::Rollups(read), Task::Rollups(counts)) => {
                 Some(vec![BlockJob::of_counts(&job.search, counts, &read.time)?])
@@ -83,8 +85,10 @@ impl ResultCache {
     }
 
     /// Whether all results of a job are cached.
-    pub(crate) fn contains(&self, work: &Work, job: &Job) -> bool {
-        let (Some(answers), Some(parts)) = (&self.answers, self.by_block(work, job)) else { return false };
+    pub(crate) fn contains(&self, work: &Work, job: &Job, is_comparison: bool) -> bool {
+        let (Some(answers), Some(parts)) = (&self.answers, self.by_block(work, job, is_comparison)) else {
+            return false;
+        };
         parts.iter().all(|part| answers.contains(&part.key.0))
     }
 

@@ -146,8 +146,7 @@ impl Engine {
 
 /// The nearest search without role fields; none if it has none.
 fn without_roles(query: &SearchQuery) -> Option<SearchQuery> {
-    let search = PlainSearch::of(&query.search)?.in_place_of(&query.search);
-    Some(SearchQuery { search, ..query.clone() })
+    Some(PlainSearch::of(query)?.in_place_of(query))
 }
 
 /// Tempo's partial series of a time, for the nearest query without role fields.
@@ -158,7 +157,7 @@ async fn series_without_roles(
     time: Range<u64>,
     now: UnixNanos,
 ) -> Result<QueryResult<Vec<FoundSeries>>, RemoteError> {
-    let Some(plain) = PlainSearch::of(&series.search.search) else {
+    let Some(plain) = PlainSearch::of(&series.search) else {
         return series_by_runs(remote, series, body, time, now).await;
     };
     let Body::Metrics(plain_body) = &plain.query.body else {
@@ -170,7 +169,7 @@ async fn series_without_roles(
     }
 
     let mut plain_series = series.clone();
-    plain_series.search.search = plain.in_place_of(&series.search.search);
+    plain_series.search = plain.in_place_of(&series.search);
     let mut answer = series_by_runs(remote, &plain_series, plain_body, time, now).await?;
 
     for found in &mut answer.value {

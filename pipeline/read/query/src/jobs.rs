@@ -48,13 +48,14 @@ impl Engine {
         &self,
         work: &Work,
         job: Job,
+        is_comparison: bool,
         requests: &Requests,
     ) -> Result<SearchJobAnswer, JobFailure> {
         if matches!(work, Work::Deferred(_)) {
             return Ok(SearchJobAnswer { outcome: JobOutcome::declined(), ..SearchJobAnswer::default() });
         }
 
-        let Some(parts) = self.cache.by_block(work, &job) else {
+        let Some(parts) = self.cache.by_block(work, &job, is_comparison) else {
             return self.run_job(&job, requests).await;
         };
 

@@ -2,13 +2,16 @@
 //! Owns: giving its series the labels of the original search. Does not own: the nearest conditions
 //! (vivace-traceql-evaluation).
 
+use std::sync::Arc;
+
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, Label, LabelValue, Search};
 use vivace_trace::roles::Outcome;
-use vivace_traceql_evaluation::{has_roles, nearest_attribute, without_roles};
-use vivace_traceql_syntax::ast::{Attribute, Body, Intrinsic, MetricsExpr, Query, Status, Target};
-use vivace_traceql_syntax::parse;
+use vivace_traceql_evaluation::{nearest_attribute, without_roles};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Query, Status, Target, Visit};
+
+use crate::plan::SearchQuery;
 
 /// A search without role fields.
 #[derive(Debug)]
@@ -41,17 +44,15 @@ enum LabelSource {
 
 impl PlainSearch {
     /// None if the search has no role fields, lists the values of one, or is of a kind that Tempo does not know.
-    pub(crate) fn of(search: &Search) -> Option<Self> {
-        match &search.kind {
-            Some(Kind::TagValues(kind)) if has_roles(&kind.tag) => return None,
-            Some(Kind::Rows(_)) => return None,
-            _ => {}
+    pub(crate) fn of(search: &SearchQuery) -> Option<Self> {
+        let lists_role = search.listed_attribute().is_some_and(|attribute| attribute.role().is_some());
+        if lists_role || matches!(search.search.kind, Some(Kind::Rows(_))) {
+            return None;
         }
-        let query = parse(&without_roles(&search.query)?).ok()?;
-        let original = parse(&search.query).ok()?;
+        let query = without_roles(&search.tree)?;
 
         let mut groupings = Vec::new();
-        for (by, plain_by) in groupings_of(&original).into_iter().zip(groupings_of(&query)) {
+        for ((_, _, by), (_, _, plain_by)) in search.tree.metrics_pipelines().zip(query.metrics_pipelines()) {
             let original =
                 by.iter().map(|attribute| (attribute.clone(), source_of(attribute, plain_by))).collect();
             groupings.push(Grouping { original, plain_len: plain_by.len() });
@@ -60,8 +61,9 @@ impl PlainSearch {
     }
 
     /// The original search with this query.
-    pub(crate) fn in_place_of(&self, original: &Search) -> Search {
-        Search { query: self.query.to_string(), ..original.clone() }
+    pub(crate) fn in_place_of(&self, original: &SearchQuery) -> SearchQuery {
+        let search = Search { query: self.query.to_string(), ..original.search.clone() };
+        SearchQuery { search, tree: Arc::new(self.query.clone()), ..original.clone() }
     }
 
     /// A label that will be nil in all series.
@@ -92,23 +94,6 @@ impl PlainSearch {
             series.labels.extend(plain.into_iter().skip(grouping.plain_len));
         }
     }
-}
-
-/// The `by()` of each metrics pipeline, in the order in which queriers number them.
-fn groupings_of(query: &Query) -> Vec<&[Attribute]> {
-    let Body::Metrics(body) = &query.body else { return Vec::new() };
-
-    let mut groupings = Vec::new();
-    let mut stack = vec![body];
-    while let Some(expression) = stack.pop() {
-        match expression {
-            MetricsExpr::Pipeline { by, .. } => groupings.push(by.as_slice()),
-            MetricsExpr::Stage { input, .. } => stack.push(input),
-            MetricsExpr::Binary { left, right, .. } => stack.extend([&**right, &**left]),
-            MetricsExpr::Number(_) => {}
-        }
-    }
-    groupings
 }
 
 fn source_of(attribute: &Attribute, plain_by: &[Attribute]) -> LabelSource {

@@ -42,6 +42,7 @@ mod usage;
 mod work;
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use vivace_api::plan::AccessPath;
 use vivace_job::FollowUp;
@@ -77,10 +78,8 @@ impl SearchQuery {
             .map_err(|error| QueryError::Invalid(error.to_string()))?;
 
         // Every search is made here, so none has a role that depends on hidden spans.
-        let text = match &caller.mask {
-            Some(mask) => mask.limit_roles(&restricted.text)?,
-            None => restricted.text.clone(),
-        };
+        let with_mask = caller.mask.as_ref().map(|mask| mask.limit_roles(&restricted.query)).transpose()?;
+        let text = with_mask.flatten().unwrap_or_else(|| restricted.text.clone());
 
         let blocks = range.map_or(Window::Any, Window::Of);
         let (start, end) = blocks.bounds();
@@ -97,6 +96,7 @@ impl SearchQuery {
         let mut query = Self {
             caller: caller.clone(),
             search,
+            tree: Arc::new(restricted.query.clone()),
             blocks,
             portion: Portion::All,
             days: None,

@@ -9,6 +9,7 @@ mod call;
 mod connection;
 mod dialect;
 mod error;
+mod extensions;
 mod messages;
 mod ranges;
 mod responses;
@@ -29,12 +30,14 @@ use vivace_memory::{Governor, Part};
 use vivace_model::duration_text::format_duration;
 use vivace_model::{ByteSize, TenantId, UnixNanos};
 use vivace_runtime::RefusalLog;
+use vivace_traceql_syntax::ast::Visit;
 
 use self::call::Call;
 use self::connection::{Connection, keeps_tenants_apart};
 pub use self::connection::{HistoryFileError, check_history_files, is_own_history_request};
 pub use self::error::RemoteGap;
 pub(crate) use self::error::{Cause, RemoteError};
+use self::extensions::check_attribute;
 use self::responses::Responses;
 use crate::caller::Deadline;
 use crate::metrics::GapLabels;
@@ -249,17 +252,6 @@ fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
         return Err(RemoteError::new(Cause::Forbidden, reason));
     }
 
-    if vivace_traceql_evaluation::has_roles_or_root(&query.search) {
-        return Err(RemoteError::new(
-            Cause::Unsupported,
-            "Tempo does not know the roles of spans, nor root. before an attribute",
-        ));
-    }
-    // Tempo would take a wildcard for a part of the key, and find nothing.
-    if vivace_traceql_evaluation::has_wildcards_or_times(&query.search) {
-        let reason = "Tempo knows neither * in keys nor span:startTime and span:endTime";
-        return Err(RemoteError::new(Cause::Unsupported, reason));
-    }
-
-    Ok(())
+    query.tree.attributes().try_for_each(check_attribute)?;
+    query.listed_attribute().as_ref().map_or(Ok(()), check_attribute)
 }

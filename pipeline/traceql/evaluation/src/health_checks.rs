@@ -10,12 +10,10 @@ use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{AttributeScope, NAME};
 use vivace_proto::internal::Search;
 use vivace_trace::roles::{keys, plain_name, without_ids};
-use vivace_traceql_syntax::ast::{
-    Attribute, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, SpansetExpr, Stage,
-};
+use vivace_traceql_syntax::ast::{FieldExpr, Intrinsic, Literal, TreeNodeMut, Visit};
 use vivace_traceql_syntax::parse;
 
-use crate::{EvalError, ScanPlan, Spans};
+use crate::{EvalError, PlanKind, ScanPlan, Spans};
 
 /// A condition that each probe meets. Dictionaries can test it.
 #[must_use]
@@ -47,13 +45,15 @@ impl ScanPlan {
     /// # Errors
     /// As [`Self::new`].
     pub fn without_health_checks(&self, search: &Search) -> Result<Option<Self>, EvalError> {
-        if !self.needs_full_trace() || !search.query.contains(Intrinsic::HealthCheck.name()) {
+        let is_for_series = matches!(self.kind(), PlanKind::Series { .. });
+        if !is_for_series || !self.needs_full_trace() || !self.derives(Intrinsic::HealthCheck) {
             return Ok(None);
         }
 
         let mut query = parse(&search.query)?;
-        let Body::Metrics(series) = &mut query.body else { return Ok(None) };
-        in_metrics(series);
+        for filter in query.filters_mut() {
+            filter.visit_mut(deny_health_check);
+        }
 
         match Self::with_budget(&Search { query: query.to_string(), ..search.clone() }, self.budget()) {
             // A constant may not stand everywhere that the field may, as in a comparison with `nil`.
@@ -73,34 +73,10 @@ impl ScanPlan {
     }
 }
 
-fn in_metrics(series: &mut MetricsExpr) {
-    match series {
-        MetricsExpr::Pipeline { spans, .. } => {
-            for stage in &mut spans.stages {
-                if let Stage::Spansets(SpansetExpr::Filter(condition)) = stage {
-                    in_condition(condition);
-                }
-            }
-        }
-        MetricsExpr::Stage { input, .. } => in_metrics(input),
-        MetricsExpr::Number(_) => {}
-        MetricsExpr::Binary { left, right, .. } => {
-            in_metrics(left);
-            in_metrics(right);
-        }
-    }
-}
-
-fn in_condition(condition: &mut FieldExpr) {
-    match condition {
-        FieldExpr::Attribute(attribute) if *attribute == Attribute::from(Intrinsic::HealthCheck) => {
-            *condition = FieldExpr::Literal(Literal::Bool(false));
-        }
-        FieldExpr::Literal(_) | FieldExpr::Attribute(_) => {}
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => in_condition(operand),
-        FieldExpr::Binary { left, right, .. } => {
-            in_condition(left);
-            in_condition(right);
-        }
+fn deny_health_check(node: &mut TreeNodeMut<'_>) {
+    if let TreeNodeMut::Field(expr) = node
+        && matches!(expr, FieldExpr::Attribute(attribute) if attribute.is_same_as(&Intrinsic::HealthCheck.into()))
+    {
+        **expr = FieldExpr::Literal(Literal::Bool(false));
     }
 }

@@ -10,7 +10,6 @@
 mod derived;
 mod error;
 mod eval;
-mod extensions;
 mod grid;
 mod health_checks;
 pub mod joins;
@@ -28,11 +27,10 @@ mod visible_spans;
 pub use derived::{instances, outcomes, role_columns, with_roles};
 pub use error::EvalError;
 pub use eval::{Filter, Leaf};
-pub use extensions::{has_roles_or_root, has_wildcards_or_times};
 pub use grid::{Intervals, check_points, default_step};
 pub use health_checks::probe_condition;
 pub use labels::{LabelKey, RETURNED_BYTES_MAX};
-pub use plain_roles::{has_roles, nearest_attribute, without_roles};
+pub use plain_roles::{nearest_attribute, without_roles};
 pub use plan::{
     COLUMNS_HINT, COMMON_TRACES, CompiledQuery, EXEMPLAR_PER_SERIES, Grid, Hints, PlanKind, RollupNeeds,
     SamplingUnit, ScanPlan, TraceContext, add_columns,

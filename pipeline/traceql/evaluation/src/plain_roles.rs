@@ -1,12 +1,12 @@
-//! Rewrites the fields of a role for Tempo, which lacks them.
+//! Rewrites the fields of a role for Tempo, which lacks them, and for masked lookups of tags.
 //! Owns: the nearest condition or attribute of a single span. It may find more or fewer spans than the role does.
 
 use vivace_trace::roles::{Call, Outcome, keys};
 use vivace_traceql_syntax::ast::{
-    Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction,
-    Pipeline, Reach, ScalarExpr, SpansetExpr, Stage, Status, Target, VISIBLE_HINT,
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction, Query,
+    Reach, SpansetExpr, Stage, Status, TreeNodeMut, VISIBLE_HINT, Visit,
 };
-use vivace_traceql_syntax::{Token, lex, parse};
+use vivace_traceql_syntax::parse;
 
 use crate::Value;
 use crate::eval::{Node, filter};
@@ -14,41 +14,26 @@ use crate::eval::{Node, filter};
 const ALWAYS: FieldExpr = FieldExpr::Literal(Literal::Bool(true));
 const NEVER: FieldExpr = FieldExpr::Literal(Literal::Bool(false));
 
-/// Whether the text of a query names a field of the role.
+/// The nearest query without fields of the role; none if it has no such field, or would be invalid without.
 #[must_use]
-pub fn has_roles(query: &str) -> bool {
-    reach_of(query).is_some()
-}
-
-/// The greatest reach of the role fields in the text of a query.
-pub(crate) fn reach_of(query: &str) -> Option<Reach> {
-    if !query.contains("span:") {
+pub fn without_roles(query: &Query) -> Option<Query> {
+    if !names_role(query, Reach::Span) {
         return None;
     }
 
-    let tokens = lex(query);
-    let fields = tokens.iter().filter_map(|lexed| match &lexed.token {
-        Token::Attribute(attribute) => role_of(attribute),
-        Token::Word(word) => Intrinsic::from_name(word),
-        _ => None,
-    });
-    fields.filter_map(Intrinsic::role_reach).max()
-}
-
-/// The nearest query without fields of the role; none if it has no such field, or is invalid.
-#[must_use]
-pub fn without_roles(query: &str) -> Option<String> {
-    if !has_roles(query) {
-        return None;
-    }
-
-    let mut query = parse(query).ok()?;
+    let mut query = query.clone();
     query.hints.retain(|(name, _)| name != VISIBLE_HINT);
-    match &mut query.body {
-        Body::Spans(spans) => in_pipeline(spans),
-        Body::Metrics(series) => in_metrics(series),
-    }
-    Some(query.to_string())
+    // No field of the role is a number, so aggregates and measures have none.
+    query.visit_mut(|node| match node {
+        TreeNodeMut::Pipeline(pipeline) => pipeline.stages.retain_mut(in_stage),
+        TreeNodeMut::Metrics(MetricsExpr::Pipeline { by, .. }) => in_attributes(by),
+        TreeNodeMut::Spansets(SpansetExpr::Filter(condition))
+        | TreeNodeMut::Function(MetricsFunction::Compare { selection: condition, .. }) => {
+            *condition = nearest_condition(condition, Reach::Span);
+        }
+        _ => {}
+    });
+    parse(&query.to_string()).ok()
 }
 
 /// The stored attribute that is most like a field of the role.
@@ -76,26 +61,15 @@ pub(crate) fn nearest_condition(condition: &FieldExpr, reach: Reach) -> FieldExp
     }
 }
 
-fn role_of(attribute: &Attribute) -> Option<Intrinsic> {
-    match attribute.target {
-        Target::Intrinsic(field) if field.role_reach().is_some() => Some(field),
-        _ => None,
-    }
-}
-
-fn names_role(expr: &FieldExpr, reach: Reach) -> bool {
-    match expr {
-        FieldExpr::Literal(_) => false,
-        FieldExpr::Attribute(attribute) => role_of(attribute).and_then(Intrinsic::role_reach) >= Some(reach),
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => names_role(operand, reach),
-        FieldExpr::Binary { left, right, .. } => names_role(left, reach) || names_role(right, reach),
-    }
+/// Whether it names a field of the role that has at least this reach.
+pub(crate) fn names_role(tree: &impl Visit, reach: Reach) -> bool {
+    tree.attributes().any(|attribute| attribute.role().and_then(Intrinsic::role_reach) >= Some(reach))
 }
 
 /// None unless it compares a field of the span itself with a constant.
 fn nearest_test(test: &FieldExpr) -> Option<FieldExpr> {
     let Node::Leaf(leaf) = filter(test).ok()? else { return None };
-    let field = role_of(&leaf.attribute).filter(|_| leaf.attribute.is_own())?;
+    let field = leaf.attribute.role().filter(|_| leaf.attribute.is_own())?;
 
     let attributes = match field {
         Intrinsic::Operation | Intrinsic::OwnOperation => vec![Intrinsic::Name.into()],
@@ -173,7 +147,7 @@ fn joined(op: BinaryOp, left: FieldExpr, right: FieldExpr) -> FieldExpr {
 
 /// None for a field of the role that no attribute is like.
 fn nearest(attribute: &Attribute) -> Option<Attribute> {
-    let Some(field) = role_of(attribute) else { return Some(attribute.clone()) };
+    let Some(field) = attribute.role() else { return Some(attribute.clone()) };
     nearest_attribute(field).map(|nearest| nearest.of_relative(attribute.of))
 }
 
@@ -185,70 +159,20 @@ fn in_attributes(attributes: &mut Vec<Attribute>) {
     }
 }
 
-fn in_pipeline(pipeline: &mut Pipeline) {
-    pipeline.stages.retain_mut(|stage| {
-        match stage {
-            Stage::Spansets(spansets) => in_spansets(spansets),
-            Stage::ScalarFilter { left, right, .. } => {
-                in_scalar(left);
-                in_scalar(right);
-            }
-            Stage::By(FieldExpr::Attribute(attribute)) => match nearest(attribute) {
-                Some(nearest) => *attribute = nearest,
-                None => return false,
-            },
-            Stage::By(group) => return !names_role(group, Reach::Span),
-            Stage::Coalesce => {}
-            Stage::Select(attributes) => {
-                in_attributes(attributes);
-                return !attributes.is_empty();
-            }
+/// Replaces the roles in `by()` and `select()`. Returns whether anything is left of the stage.
+fn in_stage(stage: &mut Stage) -> bool {
+    match stage {
+        Stage::By(FieldExpr::Attribute(attribute)) => {
+            let Some(nearest) = nearest(attribute) else { return false };
+            *attribute = nearest;
+            true
         }
-        true
-    });
-}
-
-fn in_spansets(spansets: &mut SpansetExpr) {
-    match spansets {
-        SpansetExpr::Filter(condition) => *condition = nearest_condition(condition, Reach::Span),
-        SpansetExpr::Binary { left, right, .. } => {
-            in_spansets(left);
-            in_spansets(right);
+        Stage::By(group) => !names_role(&*group, Reach::Span),
+        Stage::Select(attributes) => {
+            in_attributes(attributes);
+            !attributes.is_empty()
         }
-        SpansetExpr::Pipeline(pipeline) => in_pipeline(pipeline),
-    }
-}
-
-/// No field of the role is a number, so aggregates have none.
-fn in_scalar(scalar: &mut ScalarExpr) {
-    match scalar {
-        ScalarExpr::Literal(_) | ScalarExpr::Aggregate(..) => {}
-        ScalarExpr::Binary { left, right, .. } => {
-            in_scalar(left);
-            in_scalar(right);
-        }
-        ScalarExpr::Pipeline(pipeline, scalar) => {
-            in_pipeline(pipeline);
-            in_scalar(scalar);
-        }
-    }
-}
-
-fn in_metrics(series: &mut MetricsExpr) {
-    match series {
-        MetricsExpr::Pipeline { spans, function, by } => {
-            in_pipeline(spans);
-            in_attributes(by);
-            if let MetricsFunction::Compare { selection, .. } = function {
-                *selection = nearest_condition(selection, Reach::Span);
-            }
-        }
-        MetricsExpr::Stage { input, .. } => in_metrics(input),
-        MetricsExpr::Number(_) => {}
-        MetricsExpr::Binary { left, right, .. } => {
-            in_metrics(left);
-            in_metrics(right);
-        }
+        Stage::Spansets(_) | Stage::ScalarFilter { .. } | Stage::Coalesce => true,
     }
 }
 
@@ -257,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_field_becomes_the_nearest_that_all_versions_know() {
+    fn each_field_becomes_the_nearest_that_tempo_knows() {
         let requests = format!("{{ {} }}", FieldExpr::is_request());
         for (query, expected) in [
             ("{ span:request && !span:healthCheck && span:connection = false }", requests.as_str()),
@@ -269,8 +193,8 @@ mod tests {
             ("{ .a } >> { span:origin } | select(span:healed)", "{ .a } >> { status = error }"),
             ("{ .a } | rate() by (span:operation, name, span:call)", "{ .a } | rate() by(name)"),
         ] {
-            assert_eq!(without_roles(query).as_deref(), Some(expected));
+            assert_eq!(without_roles(&parse(query).unwrap()).unwrap().to_string(), expected);
         }
-        assert_eq!(without_roles(r#"{ name = "span:request" }"#), None);
+        assert_eq!(without_roles(&parse(r#"{ name = "span:request" }"#).unwrap()), None);
     }
 }

@@ -24,8 +24,8 @@ use prost::Message;
 use vivace_model::scan::{Condition, Projection};
 use vivace_model::{UnixNanos, WorkBudget, schema};
 use vivace_proto::internal::{RowsKind, Search};
-use vivace_traceql_syntax::ast::{Attribute, MetricsFunction};
-use vivace_traceql_syntax::{compile_bytes, may_have_patterns};
+use vivace_traceql_syntax::ast::{Attribute, Intrinsic, MetricsFunction};
+use vivace_traceql_syntax::compile_bytes;
 
 use crate::eval::Mask;
 use crate::select::{RangeFilter, Selector};
@@ -57,7 +57,6 @@ pub struct ScanPlan {
     without_starts: Option<Projection>,
     condition: Condition,
     operands: Vec<Condition>,
-    may_have_patterns: bool,
     budget: WorkBudget,
 }
 
@@ -191,8 +190,7 @@ impl ScanPlan {
     pub fn with_budget(search: &Search, budget: &WorkBudget) -> Result<Self, EvalError> {
         let range =
             (search.start != 0 || search.end != 0).then_some(UnixNanos(search.start)..UnixNanos(search.end));
-        let plan = Self::of_query(CompiledQuery::of_search(search)?, range, budget);
-        Ok(Self { may_have_patterns: may_have_patterns(&search.query), ..plan })
+        Ok(Self::of_query(CompiledQuery::of_search(search)?, range, budget))
     }
 
     /// About how many bytes planning a search goes through.
@@ -223,8 +221,6 @@ impl ScanPlan {
         let condition = query.condition();
         let operands = condition::of_operands(&query.selectors, query.needs_full_trace);
         Self {
-            // Only the text of a query tells.
-            may_have_patterns: !query.selectors.is_empty(),
             query,
             range: range.unwrap_or(ANY_TIME),
             with_durations,
@@ -306,7 +302,7 @@ impl ScanPlan {
     /// Whether the query may match regular expressions, some of which take long for a single text.
     #[must_use]
     pub const fn may_have_patterns(&self) -> bool {
-        self.may_have_patterns
+        self.query.may_have_patterns
     }
 
     /// Only spans in this range are searched: see [`PlanKind::goes_by_start`].
@@ -385,6 +381,11 @@ impl ScanPlan {
         }
         let meter = self.budget.meter();
         self.query.derived.add_to(&spans.metered(&meter))
+    }
+
+    /// Whether the query uses this derived field.
+    pub(crate) fn derives(&self, field: Intrinsic) -> bool {
+        self.query.derived.fields.contains(&field)
     }
 
     /// Whether the query uses a derived field.

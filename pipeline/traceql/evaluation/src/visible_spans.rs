@@ -7,12 +7,12 @@ use std::fmt;
 
 use vivace_model::schema::AttributeScope;
 use vivace_traceql_syntax::ast::{
-    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, Pipeline, Query, Reach,
-    ScalarExpr, SpansetExpr, Stage, Target, VISIBLE_HINT,
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, Pipeline, Query, Reach, SpansetExpr, Stage,
+    Target, VISIBLE_HINT, Visit,
 };
-use vivace_traceql_syntax::{ParseError, clip, own_roles, parse, parse_lenient_filter};
+use vivace_traceql_syntax::{ParseError, clip, parse, parse_lenient_filter};
 
-use crate::plain_roles::{nearest_condition, reach_of};
+use crate::plain_roles::{names_role, nearest_condition};
 
 /// The spans that a caller may see: those that match a filter. All others are hidden.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,7 +48,7 @@ impl VisibleSpans {
         let Some(Stage::Spansets(SpansetExpr::Filter(filter))) = filter else {
             return Err(ParseError::invalid("visible spans are chosen by a single { … }"));
         };
-        if let Some(other) = find(&filter, &|attribute| !decides(attribute)) {
+        if let Some(other) = filter.attributes().find(|attribute| !decides(attribute)) {
             return Err(ParseError::invalid(format!(
                 "{other} cannot decide which spans are visible: use resource.…, span.…, name, kind or status"
             )));
@@ -64,28 +64,31 @@ impl VisibleSpans {
     /// # Errors
     /// [`LimitError`] for a query that reads other spans, or is too long with the filter.
     pub fn limit(&self, mut query: Query) -> Result<(Query, String)> {
-        match &mut query.body {
-            Body::Spans(pipeline) => self.pipeline(pipeline)?,
-            Body::Metrics(series) => self.metrics(series)?,
+        refuse_other_spans(&query)?;
+
+        // A pipeline begins with filters, or with numbers of pipelines that do, so no hidden span gets into it.
+        for filter in query.filters_mut() {
+            *filter = self.and(filter.clone());
         }
 
         let text = checked_text(&query)?;
         Ok((query, text))
     }
 
-    /// The text of a limited query, with a hint that makes its roles depend on visible spans alone.
+    /// The text of a limited query, with a hint that makes its roles depend on visible spans alone. None if its roles
+    /// depend on no other spans.
     ///
     /// # Errors
     /// [`LimitError::TooLong`].
-    pub fn limit_roles(&self, text: &str) -> Result<String> {
-        if reach_of(text) < Some(Reach::Instance) {
-            return Ok(text.to_owned());
+    pub fn limit_roles(&self, query: &Query) -> Result<Option<String>> {
+        if !names_role(query, Reach::Instance) {
+            return Ok(None);
         }
 
-        let mut query = parse(text).map_err(|error| LimitError::TooLong(error.to_string()))?;
+        let mut query = query.clone();
         query.hints.retain(|(name, _)| name != VISIBLE_HINT);
         query.hints.push((VISIBLE_HINT.to_owned(), Literal::Text(self.to_string().into())));
-        checked_text(&query)
+        checked_text(&query).map(Some)
     }
 
     /// The condition that [`Self::limit_roles`] has put into a query.
@@ -103,9 +106,11 @@ impl VisibleSpans {
         let Some(mut filter) = filter else {
             return Ok(self.0.clone());
         };
-        own(&filter)?;
+        refuse_other_spans(&filter)?;
         // A lookup has no hints, so its roles would depend on hidden spans.
-        own_roles::in_condition(&mut filter);
+        for attribute in filter.attributes_mut() {
+            *attribute = attribute.clone().with_own_role();
+        }
         let both = self.and(nearest_condition(&filter, Reach::Instance));
         // The lenient parser drops invalid parts of a filter. It must never drop the mask.
         let same = parse_lenient_filter(&format!("{{ {both} }}")).is_some_and(|read| read == both);
@@ -131,66 +136,6 @@ impl VisibleSpans {
             return self.0.clone();
         }
         FieldExpr::Binary { op: BinaryOp::And, left: Box::new(self.0.clone()), right: Box::new(filter) }
-    }
-
-    fn pipeline(&self, pipeline: &mut Pipeline) -> Result<()> {
-        // A pipeline begins with filters, or with numbers of pipelines that do, so no hidden span gets into it.
-        pipeline.stages.iter_mut().try_for_each(|stage| match stage {
-            Stage::Spansets(spansets) => self.spansets(spansets),
-            Stage::ScalarFilter { left, right, .. } => {
-                self.scalar(left)?;
-                self.scalar(right)
-            }
-            Stage::By(group) => own(group),
-            Stage::Coalesce => Ok(()),
-            Stage::Select(attributes) => attributes.iter().try_for_each(is_own),
-        })
-    }
-
-    fn spansets(&self, spansets: &mut SpansetExpr) -> Result<()> {
-        match spansets {
-            SpansetExpr::Filter(filter) => {
-                own(filter)?;
-                *filter = self.and(std::mem::replace(filter, FieldExpr::Literal(Literal::Nil)));
-                Ok(())
-            }
-            SpansetExpr::Binary { left, right, .. } => {
-                self.spansets(left)?;
-                self.spansets(right)
-            }
-            SpansetExpr::Pipeline(pipeline) => self.pipeline(pipeline),
-        }
-    }
-
-    fn scalar(&self, scalar: &mut ScalarExpr) -> Result<()> {
-        match scalar {
-            ScalarExpr::Literal(_) => Ok(()),
-            ScalarExpr::Aggregate(_, field) => field.iter().try_for_each(own),
-            ScalarExpr::Binary { left, right, .. } => {
-                self.scalar(left)?;
-                self.scalar(right)
-            }
-            ScalarExpr::Pipeline(pipeline, scalar) => {
-                self.pipeline(pipeline)?;
-                self.scalar(scalar)
-            }
-        }
-    }
-
-    fn metrics(&self, series: &mut MetricsExpr) -> Result<()> {
-        match series {
-            MetricsExpr::Pipeline { spans, function, by } => {
-                self.pipeline(spans)?;
-                by.iter().chain(function.attribute()).try_for_each(is_own)?;
-                function.filter().map_or(Ok(()), own)
-            }
-            MetricsExpr::Stage { input, .. } => self.metrics(input),
-            MetricsExpr::Number(_) => Ok(()),
-            MetricsExpr::Binary { left, right, .. } => {
-                self.metrics(left)?;
-                self.metrics(right)
-            }
-        }
     }
 }
 
@@ -221,24 +166,10 @@ const fn decides(attribute: &Attribute) -> bool {
     own && attribute.is_own()
 }
 
-fn own(expr: &FieldExpr) -> Result<()> {
-    find(expr, &Attribute::reveals_other_spans).map_or(Ok(()), is_own)
-}
-
-fn is_own(attribute: &Attribute) -> Result<()> {
-    if attribute.reveals_other_spans() {
-        return Err(LimitError::OtherSpans(clip(&attribute.written)));
-    }
-    Ok(())
-}
-
-/// The first attribute of that kind.
-fn find<'a>(expr: &'a FieldExpr, which: &dyn Fn(&Attribute) -> bool) -> Option<&'a Attribute> {
-    match expr {
-        FieldExpr::Literal(_) => None,
-        FieldExpr::Attribute(found) => Some(found).filter(|found| which(found)),
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => find(operand, which),
-        FieldExpr::Binary { left, right, .. } => find(left, which).or_else(|| find(right, which)),
+fn refuse_other_spans(tree: &impl Visit) -> Result<()> {
+    match tree.attributes().find(|attribute| attribute.reveals_other_spans()) {
+        Some(attribute) => Err(LimitError::OtherSpans(clip(&attribute.written))),
+        None => Ok(()),
     }
 }
 

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use vivace_model::{IndirectSort, Weight};
 use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
 use vivace_traceql_evaluation::{EvalError, Grid, LabelKey};
-use vivace_traceql_syntax::ast::{Attribute, BinaryOp, Literal, MetricsExpr, MetricsFunction, Pipeline};
+use vivace_traceql_syntax::ast::{BinaryOp, Literal, MetricsExpr, MetricsFunction, TreeNode, Visit};
 
 use self::estimator::Estimator;
 use self::merged_pipeline::MergedPipeline;
@@ -192,8 +192,7 @@ impl SeriesMerger {
     /// An empty merger.
     #[must_use]
     pub fn new(body: &MetricsExpr, grid: Grid, options: FinishOptions) -> Self {
-        let mut functions = Vec::new();
-        pipelines_of(body, &mut functions);
+        let functions: Vec<_> = body.metrics_pipelines().collect();
         let is_compare = body.is_comparison();
         let series_max = match options.series_max {
             0 => usize::MAX,
@@ -252,9 +251,7 @@ impl SeriesMerger {
             return;
         }
 
-        let mut functions = Vec::new();
-        pipelines_of(&self.body, &mut functions);
-        for (merged, (spans, ..)) in self.pipelines.iter_mut().zip(functions) {
+        for (merged, (spans, ..)) in self.pipelines.iter_mut().zip(self.body.metrics_pipelines()) {
             merged.estimate(one_in, spans.as_filter(), omissions);
         }
     }
@@ -285,10 +282,7 @@ impl SeriesMerger {
     /// Whether it counts failed or slow spans, and a good part of these may be in large traces that the sample lacks.
     #[must_use]
     pub fn lacks_rare_spans(&self, one_in: u64, omissions: &Omissions) -> bool {
-        let mut functions = Vec::new();
-        pipelines_of(&self.body, &mut functions);
-
-        self.pipelines.iter().zip(functions).any(|(merged, (spans, ..))| {
+        self.pipelines.iter().zip(self.body.metrics_pipelines()).any(|(merged, (spans, ..))| {
             let Some(filter) = spans.as_filter().filter(|filter| rare_spans::requires_rare(filter)) else {
                 return false;
             };
@@ -453,31 +447,11 @@ pub fn instant(finished: &Finished) -> impl Iterator<Item = (&[(Arc<str>, Litera
 }
 
 fn has_ratios(body: &MetricsExpr) -> bool {
-    match body {
-        MetricsExpr::Pipeline { function, .. } => {
-            matches!(function, MetricsFunction::AvgOverTime(_) | MetricsFunction::QuantileOverTime(..))
+    body.nodes().any(|node| match node {
+        TreeNode::Function(MetricsFunction::AvgOverTime(_) | MetricsFunction::QuantileOverTime(..)) => true,
+        TreeNode::Metrics(MetricsExpr::Binary { op: BinaryOp::Divide, right, .. }) => {
+            !matches!(**right, MetricsExpr::Number(_))
         }
-        MetricsExpr::Stage { input, .. } => has_ratios(input),
-        MetricsExpr::Number(_) => false,
-        MetricsExpr::Binary { op, left, right } => {
-            let divides_by_series = *op == BinaryOp::Divide && !matches!(**right, MetricsExpr::Number(_));
-            divides_by_series || has_ratios(left) || has_ratios(right)
-        }
-    }
-}
-
-/// The metrics pipelines of a query, in the order in which they are written.
-fn pipelines_of<'a>(
-    body: &'a MetricsExpr,
-    into: &mut Vec<(&'a Pipeline, &'a MetricsFunction, &'a [Attribute])>,
-) {
-    match body {
-        MetricsExpr::Pipeline { spans, function, by } => into.push((spans, function, by)),
-        MetricsExpr::Stage { input, .. } => pipelines_of(input, into),
-        MetricsExpr::Number(_) => {}
-        MetricsExpr::Binary { left, right, .. } => {
-            pipelines_of(left, into);
-            pipelines_of(right, into);
-        }
-    }
+        _ => false,
+    })
 }

@@ -8,6 +8,7 @@ mod function;
 mod inspect;
 mod intrinsic;
 mod unit;
+mod visit;
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ pub use self::build::Field;
 pub use self::function::{MetricsFunction, SimpleFunction};
 pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType, Reach};
 pub use self::unit::{Unit, Units};
+pub use self::visit::{TreeNode, TreeNodeMut, Visit};
 
 /// Tempo's names of the hint that asks for a sample. Here all of them sample traces.
 pub const SAMPLE_HINTS: [&str; 3] = ["sample", "trace_sample", "span_sample"];
@@ -399,21 +401,17 @@ impl MetricsExpr {
 
     /// Spells the fields in `by()` as Tempo names their labels: `name` for `span:name`. Returns whether any changed.
     pub fn use_tempo_labels(&mut self) -> bool {
-        match self {
-            Self::Pipeline { by, .. } => {
-                let mut changed = false;
-                for attribute in by {
-                    if let (Target::Intrinsic(field), Relative::Own) = (&attribute.target, attribute.of) {
-                        changed |= *attribute.written != *field.name();
-                        attribute.written = field.name().into();
-                    }
+        let mut changed = false;
+        self.visit_mut(|node| {
+            let TreeNodeMut::Metrics(Self::Pipeline { by, .. }) = node else { return };
+            for attribute in by {
+                if let (Target::Intrinsic(field), Relative::Own) = (&attribute.target, attribute.of) {
+                    changed |= *attribute.written != *field.name();
+                    attribute.written = field.name().into();
                 }
-                changed
             }
-            Self::Stage { input, .. } => input.use_tempo_labels(),
-            Self::Number(_) => false,
-            Self::Binary { left, right, .. } => left.use_tempo_labels() | right.use_tempo_labels(),
-        }
+        });
+        changed
     }
 }
 

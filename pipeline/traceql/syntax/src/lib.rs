@@ -3,6 +3,7 @@
 //! Does not own: what a query finds (vivace-traceql-evaluation).
 //!
 //! [`parse`] (`lex`, `parse`, `validate`) turns text into the tree of [`ast`]; `print` turns a tree into text.
+//! [`ast::Visit`] traverses a tree.
 
 pub mod ast;
 mod lex;
@@ -15,7 +16,7 @@ mod pattern;
 mod print;
 mod validate;
 
-pub use parse::{TEXT_BYTES_MAX, compile_bytes, may_have_patterns, parse, parse_lenient_filter};
+pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position, clip};
 pub use pattern::Pattern;
 pub use pattern::go_syntax::from_go_syntax;

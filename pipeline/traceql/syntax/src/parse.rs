@@ -36,15 +36,11 @@ const DEPTH_MAX: usize = 256;
 
 type Result<T> = std::result::Result<T, ParseError>;
 
-/// Whether a query may have regular expressions.
-pub fn may_have_patterns(text: &str) -> bool {
-    text.contains('~')
-}
-
-/// About how many bytes compiling a query goes through. Regular expressions may become large.
+/// About how many bytes parsing and compiling a query go through. Regular expressions may become large.
+/// Callers need this before there is a tree, so any `~` counts as the operator of a pattern.
 #[must_use]
 pub fn compile_bytes(text: &str) -> usize {
-    if may_have_patterns(text) { usize::MAX } else { text.len().saturating_mul(COMPILED_FACTOR) }
+    if text.contains('~') { usize::MAX } else { text.len().saturating_mul(COMPILED_FACTOR) }
 }
 
 /// Parses and validates a query.

@@ -8,7 +8,7 @@ mod types;
 
 use crate::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, MetricsExpr, MetricsFunction, Pipeline, Query,
-    ScalarExpr, SecondStage, SpansetExpr, Stage, Target,
+    ScalarExpr, SecondStage, SpansetExpr, Stage, Target, Visit,
 };
 use crate::parse_error::{ParseError, clip};
 use types::{Checker, Type};
@@ -209,19 +209,10 @@ fn supported(attribute: &Attribute) -> Result<()> {
 }
 
 fn needs_attribute(expr: &FieldExpr, place: &str) -> Result<()> {
-    if has_attribute(expr) {
+    if expr.attributes().next().is_some() {
         return Ok(());
     }
     Err(ParseError::invalid(format!("{place} needs an attribute, and {} has none", clip(&expr.to_string()))))
-}
-
-fn has_attribute(expr: &FieldExpr) -> bool {
-    match expr {
-        FieldExpr::Literal(_) => false,
-        FieldExpr::Attribute(_) => true,
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => has_attribute(operand),
-        FieldExpr::Binary { left, right, .. } => has_attribute(left) || has_attribute(right),
-    }
 }
 
 fn is_constant(scalar: &ScalarExpr) -> bool {

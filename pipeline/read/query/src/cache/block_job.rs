@@ -44,7 +44,12 @@ struct ExemplarShare {
 
 impl BlockJob {
     /// None if the block lies outside all intervals of the query.
-    pub(super) fn of_block(query: &Search, block: &BlockMeta, requested: &ScanBlock) -> Option<Self> {
+    pub(super) fn of_block(
+        query: &Search,
+        block: &BlockMeta,
+        requested: &ScanBlock,
+        is_comparison: bool,
+    ) -> Option<Self> {
         // `end_max` also bounds the starts of spans.
         let (mut search, interval_offset) = within(query, block.start_min.0, block.end_max.0)?;
 
@@ -58,7 +63,8 @@ impl BlockJob {
 
         // The key has the share, because the exemplars of a much longer range would be too sparse.
         let share_count = share.map_or(0, |share| share.count);
-        let key = [key_of(&search, block), format!("{share_count} {}", block.path()).into_bytes()].concat();
+        let search_key = key_of(&search, block, is_comparison);
+        let key = [search_key, format!("{share_count} {}", block.path()).into_bytes()].concat();
 
         let task = Task::Spans(Sources { blocks: vec![requested.clone()], ..Sources::default() });
         Some(Self { job: Job { search, task }, key: CacheKey(key), interval_offset })
@@ -98,8 +104,13 @@ impl BlockJob {
     }
 
     /// A subjob whose first block is this one. Its row groups and traces are a part of the key.
-    pub(super) fn of_subjob(query: &Search, block: &BlockMeta, subjob: &Subjob) -> Option<Self> {
-        let mut part = Self::of_block(query, block, subjob.blocks.first()?)?;
+    pub(super) fn of_subjob(
+        query: &Search,
+        block: &BlockMeta,
+        subjob: &Subjob,
+        is_comparison: bool,
+    ) -> Option<Self> {
+        let mut part = Self::of_block(query, block, subjob.blocks.first()?, is_comparison)?;
         part.job.task = Task::Subjob(subjob.clone());
 
         let without_search = Job { search: Search::default(), task: part.job.task.clone() };
@@ -181,13 +192,13 @@ pub(super) fn start_of(search: &Search) -> u64 {
 }
 
 /// The encoded search, without its start if [`BlockJob::reuse`] can adapt the result to a later one.
-fn key_of(search: &Search, block: &BlockMeta) -> Vec<u8> {
+fn key_of(search: &Search, block: &BlockMeta, is_comparison: bool) -> Vec<u8> {
     let end = if search.end == 0 { block.end_max.0.saturating_add(1) } else { search.end };
     let mut without_start = Search { start: 0, end, ..search.clone() };
 
     match &mut without_start.kind {
         Some(Kind::Traces(_)) => {}
-        Some(Kind::Series(kind)) if can_drop_intervals(kind, &search.query) => {
+        Some(Kind::Series(kind)) if can_drop_intervals(kind, is_comparison) => {
             // The key has only the end of the grid, which stays while its start moves.
             kind.grid_start = time_of_intervals(kind).end;
             kind.intervals = 0;
@@ -199,8 +210,8 @@ fn key_of(search: &Search, block: &BlockMeta) -> Vec<u8> {
 }
 
 /// The exemplar of a series, and the values that `compare()` keeps, depend on all intervals.
-fn can_drop_intervals(kind: &SeriesKind, query: &str) -> bool {
-    kind.intervals > 1 && kind.exemplars_max != EXEMPLAR_PER_SERIES && !query.contains("compare")
+const fn can_drop_intervals(kind: &SeriesKind, is_comparison: bool) -> bool {
+    kind.intervals > 1 && kind.exemplars_max != EXEMPLAR_PER_SERIES && !is_comparison
 }
 
 /// Whether all results are traces that start at `start` or later, so that a range from then on has the same.

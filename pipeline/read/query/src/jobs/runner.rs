@@ -368,12 +368,18 @@ impl<'a> JobRunner<'a> {
 
     /// The waiting scans that will take processor time.
     fn uncached_scans(&self, is_needed: impl Fn(Priority) -> bool) -> Vec<WaitingScan> {
+        let is_comparison = self.query.is_comparison();
         let mut scans = Vec::new();
 
         for (position, PlannedJob { shard, work, .. }) in self.scheduler.due(is_needed) {
             let Some(planner) = self.planner(*shard) else { continue };
             let spans = work.evaluated_spans(planner.estimator());
-            if spans > 0.0 && !self.engine.cache.contains(work, &planner.job(work, self.shards[*shard].limit))
+            if spans > 0.0
+                && !self.engine.cache.contains(
+                    work,
+                    &planner.job(work, self.shards[*shard].limit),
+                    is_comparison,
+                )
             {
                 scans.push(WaitingScan { position, spans, is_tentative: work.is_tentative() });
             }
@@ -385,6 +391,7 @@ impl<'a> JobRunner<'a> {
     fn start_jobs(&mut self, is_needed: impl Fn(Priority) -> bool) {
         let engine = self.engine;
         let is_long = self.review.is_long();
+        let is_comparison = self.query.is_comparison();
 
         while let Some(PlannedJob { shard, work, .. }) = self.scheduler.next(&is_needed) {
             let planner = self.planner(*shard).expect("a shard has no waiting job while it is planned again");
@@ -398,13 +405,15 @@ impl<'a> JobRunner<'a> {
             let generation = *generation;
             let stop = stop.clone();
 
-            let is_cached = self.scheduler.is_paced() && engine.cache.contains(work, &message);
+            let is_cached = self.scheduler.is_paced() && engine.cache.contains(work, &message, is_comparison);
             let Some((ticket, job)) = self.scheduler.start(is_cached) else { return };
             self.meter.start(spans);
 
             let requests = Arc::clone(&self.requests);
             let task = async move {
-                let result = stop.run_until_cancelled(engine.answer(&job.work, message, &requests)).await;
+                let result = stop
+                    .run_until_cancelled(engine.answer(&job.work, message, is_comparison, &requests))
+                    .await;
                 TaskResult::Job(Box::new(FinishedJob { ticket, generation, job, spans, result }))
             };
             self.tasks.push(task.boxed());

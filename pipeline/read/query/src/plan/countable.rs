@@ -11,9 +11,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, SeriesKind};
 use vivace_rollups::Table;
 use vivace_traceql_evaluation::{CompiledQuery, EXEMPLAR_PER_SERIES, RollupNeeds};
-use vivace_traceql_syntax::ast::{
-    Attribute, Body, Intrinsic, MetricsExpr, MetricsFunction, Query, Reach, Target,
-};
+use vivace_traceql_syntax::ast::{Attribute, Body, Intrinsic, MetricsExpr, Query, Reach, Target, Visit};
 
 use super::planner::{Counted, SearchQuery};
 use super::reason::Reason;
@@ -207,16 +205,11 @@ fn require_dimensions(attributes: &[Attribute], dimensions: &[Attribute]) -> Res
 
 /// Counts measure only durations, and the sum of self times.
 fn unsupported_function(metrics: &MetricsExpr) -> Option<Reason> {
-    match metrics {
-        MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. } => Some(Reason::Comparison),
-        MetricsExpr::Pipeline { function, .. } => {
-            let measured = std::slice::from_ref(function.attribute()?);
-            require_dimensions(measured, &[Intrinsic::Duration.into()]).err()
-        }
-        MetricsExpr::Stage { input, .. } => unsupported_function(input),
-        MetricsExpr::Binary { left, right, .. } => {
-            unsupported_function(left).or_else(|| unsupported_function(right))
-        }
-        MetricsExpr::Number(_) => None,
+    if metrics.is_comparison() {
+        return Some(Reason::Comparison);
     }
+    metrics.metrics_pipelines().find_map(|(_, function, _)| {
+        let measured = std::slice::from_ref(function.attribute()?);
+        require_dimensions(measured, &[Intrinsic::Duration.into()]).err()
+    })
 }

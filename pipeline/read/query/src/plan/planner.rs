@@ -15,6 +15,7 @@ use vivace_proto::internal::{DurationBounds, Search, SeriesKind};
 use vivace_rollups::Times;
 use vivace_traceql_evaluation::{RollupNeeds, TraceOrder};
 use vivace_traceql_results::LocalDays;
+use vivace_traceql_syntax::ast::{Attribute, Body, Query};
 
 use super::reason::{Reason, Rejection};
 use super::scope::{Portion, Window, ranges_of};
@@ -27,6 +28,8 @@ pub(crate) struct SearchQuery {
     pub(crate) caller: Caller,
     /// Each job fills in its tenant.
     pub(crate) search: Search,
+    /// The tree of its query. Only queriers have to parse the text in `search`.
+    pub(crate) tree: Arc<Query>,
     pub(crate) blocks: Window,
     pub(crate) portion: Portion,
     /// The steps of its series, if they follow a time zone. `search` then has steps of their usual length.
@@ -101,6 +104,17 @@ pub(crate) struct Planner<'a> {
 }
 
 impl SearchQuery {
+    /// Whether its function is `compare()`.
+    pub(crate) fn is_comparison(&self) -> bool {
+        matches!(&self.tree.body, Body::Metrics(series) if series.is_comparison())
+    }
+
+    /// The attribute whose values it lists.
+    pub(crate) fn listed_attribute(&self) -> Option<Attribute> {
+        let Some(Kind::TagValues(kind)) = &self.search.kind else { return None };
+        Attribute::parse(&kind.tag).ok()
+    }
+
     pub(super) const fn range(&self) -> TimeRange {
         UnixNanos(self.search.start)..UnixNanos(self.search.end)
     }

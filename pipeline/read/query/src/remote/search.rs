@@ -13,8 +13,7 @@ use vivace_proto::internal::{
     FoundRoot, FoundSpan, FoundSpanset, FoundTrace, Search, ServiceStats, TraceSummary,
 };
 use vivace_traceql_evaluation::TraceOrder;
-use vivace_traceql_syntax::ast::{Body, Pipeline, SpansetExpr, Stage};
-use vivace_traceql_syntax::parse;
+use vivace_traceql_syntax::ast::{Body, Pipeline, Query, SpansetExpr, Stage};
 
 use super::call::{Call, RequestKind};
 use super::dialect::Dialect;
@@ -44,7 +43,7 @@ impl RemoteSource {
     ) -> Result<QueryResult<()>, RemoteError> {
         check_search(&query.search)?;
 
-        let mut pipeline = pipeline_of(&query.search.search)?;
+        let mut pipeline = pipeline_of(&query.search.tree)?;
         let mut dialect = Dialect::default();
         dialect.rewrite_pipeline(&mut pipeline);
 
@@ -62,11 +61,9 @@ impl RemoteSource {
 }
 
 /// The query without the hints of the caller, as Tempo would not know those of Vivace.
-fn pipeline_of(search: &Search) -> Result<Pipeline, RemoteError> {
-    let query =
-        parse(&search.query).map_err(|error| RemoteError::new(Cause::Unsupported, error.to_string()))?;
-    match query.body {
-        Body::Spans(pipeline) => Ok(pipeline),
+fn pipeline_of(query: &Query) -> Result<Pipeline, RemoteError> {
+    match &query.body {
+        Body::Spans(pipeline) => Ok(pipeline.clone()),
         Body::Metrics(_) => Err(RemoteError::new(Cause::Unsupported, "a search cannot have metrics")),
     }
 }

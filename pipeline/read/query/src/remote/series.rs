@@ -18,7 +18,7 @@ use std::time::Duration;
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, Weighting};
-use vivace_traceql_syntax::ast::{Attribute, MetricsExpr, MetricsFunction, Target};
+use vivace_traceql_syntax::ast::{Attribute, MetricsExpr, MetricsFunction, Target, Visit};
 
 use self::labels::is_nil;
 use self::response::{SeriesMap, is_same_count, total};
@@ -144,16 +144,15 @@ fn check_additive(pipelines: &[MetricsPipeline]) -> Result<(), RemoteError> {
     Ok(())
 }
 
-/// The pipelines of a query in the order in which they are written, as queriers number them.
+/// The pipelines of a query, as queriers number them.
 fn pipelines(body: &MetricsExpr) -> Vec<MetricsPipeline> {
-    match body {
-        MetricsExpr::Pipeline { spans, function, by } => {
-            vec![MetricsPipeline { spans: spans.clone(), function: function.clone(), by: by.clone() }]
-        }
-        MetricsExpr::Stage { input, .. } => pipelines(input),
-        MetricsExpr::Number(_) => Vec::new(),
-        MetricsExpr::Binary { left, right, .. } => [pipelines(left), pipelines(right)].concat(),
-    }
+    body.metrics_pipelines()
+        .map(|(spans, function, by)| MetricsPipeline {
+            spans: spans.clone(),
+            function: function.clone(),
+            by: by.to_vec(),
+        })
+        .collect()
 }
 
 impl Subquery {

@@ -365,8 +365,8 @@ fn no_role_reveals_a_hidden_span() {
 
     for query in ["{ span:origin && span:callee = nil }", r#"{ span:origin } with(visible="{ true }")"#] {
         assert_eq!(found(query, &spans), [2]);
-        let (_, limited) = mask.limit(parse(query).unwrap()).unwrap();
-        assert_eq!(found(&mask.limit_roles(&limited).unwrap(), &spans), [1]);
+        let (limited, _) = mask.limit(parse(query).unwrap()).unwrap();
+        assert_eq!(found(&mask.limit_roles(&limited).unwrap().unwrap(), &spans), [1]);
     }
 
     let lookup = mask

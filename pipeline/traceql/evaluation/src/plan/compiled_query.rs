@@ -11,11 +11,12 @@ use vivace_proto::internal::{
     Extrapolation, RowsKind, Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind, TracesKind,
 };
 use vivace_traceql_syntax::ast::{
-    Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Reach, Stage, Target,
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Reach, Stage,
+    Target, Visit,
 };
 use vivace_traceql_syntax::{parse, parse_lenient_filter};
 
-use super::references::{Metrics, References, metrics};
+use super::references::{Metrics, References};
 use super::trace_context::{TraceContext, stays_in_fragment, stays_in_instance};
 use super::{
     COLUMNS_HINT, Grid, Hints, PlanKind, RollupNeeds, SamplingUnit, derived_fields, full_trace, output,
@@ -37,6 +38,7 @@ pub struct CompiledQuery {
     pub(super) exemplar_columns: Projection,
     pub(super) needs_full_trace: bool,
     pub(super) limits_joins: bool,
+    pub(super) may_have_patterns: bool,
     pub(super) trace_context: TraceContext,
     pub(super) hints: Hints,
     rollup_needs: Option<RollupNeeds>,
@@ -67,6 +69,10 @@ impl CompiledQuery {
             Kind::Spans(_) => drop(derived_fields::of(query, output, &mut compiled.output_columns)?),
             _ => compiled.derived = derived_fields::of(query, output, &mut compiled.filter_columns)?,
         }
+
+        // A mask may have patterns, too.
+        compiled.may_have_patterns =
+            query.expressions().any(is_pattern) || compiled.derived.visible.is_some();
 
         if let Some(needs) = &mut compiled.rollup_needs
             && needs.reach() > Reach::Span
@@ -157,6 +163,7 @@ impl CompiledQuery {
             exemplar_columns: Projection::default(),
             needs_full_trace,
             limits_joins: false,
+            may_have_patterns: false,
             trace_context: TraceContext::Whole,
             hints: hints(query),
             rollup_needs: None,
@@ -171,8 +178,7 @@ impl CompiledQuery {
                 "a query for series needs a metrics function, such as rate()".into(),
             ));
         };
-        let mut found = Vec::new();
-        metrics(series, &mut found);
+        let found: Vec<_> = series.metrics_pipelines().collect();
         let (mut filter_columns, mut output_columns) = (Projection::default(), Projection::default());
         output_columns.fixed.insert(schema::START_TIME);
         let mut selectors = Vec::new();
@@ -232,6 +238,7 @@ impl CompiledQuery {
             exemplar_columns,
             needs_full_trace,
             limits_joins,
+            may_have_patterns: false,
             trace_context,
             hints: hints(query),
             rollup_needs,
@@ -338,6 +345,7 @@ impl CompiledQuery {
             exemplar_columns: Projection::default(),
             needs_full_trace,
             limits_joins: false,
+            may_have_patterns: false,
             trace_context: TraceContext::Whole,
             hints: hints(query),
             rollup_needs: None,
@@ -365,6 +373,7 @@ impl CompiledQuery {
             exemplar_columns: Projection::default(),
             needs_full_trace: false,
             limits_joins: false,
+            may_have_patterns: false,
             trace_context: TraceContext::Whole,
             hints: Hints::default(),
             rollup_needs: None,
@@ -372,6 +381,10 @@ impl CompiledQuery {
             derived: DerivedFields::default(),
         }
     }
+}
+
+const fn is_pattern(expr: &FieldExpr) -> bool {
+    matches!(expr, FieldExpr::Binary { op: BinaryOp::Matches | BinaryOp::NotMatches, .. })
 }
 
 /// Whether a filter has all conditions of another, in their order.

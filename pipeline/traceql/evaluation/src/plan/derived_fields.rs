@@ -2,10 +2,10 @@
 
 use vivace_model::scan::Projection;
 use vivace_proto::internal::search::Kind;
-use vivace_traceql_syntax::ast::{Attribute, Body, Query, Target};
+use vivace_traceql_syntax::ast::{Attribute, Body, Query, Target, Visit};
 
 use super::projection;
-use super::references::{References, metrics};
+use super::references::References;
 use crate::derived::DerivedFields;
 use crate::eval::Filter;
 use crate::{EvalError, VisibleSpans};
@@ -46,11 +46,8 @@ fn attributes_of(query: &Query, output: &Kind) -> Vec<Attribute> {
         Body::Metrics(series) => series,
     };
 
-    let mut pipelines = Vec::new();
-    metrics(series, &mut pipelines);
-
     let mut attributes = Vec::new();
-    for (spans, function, by) in pipelines {
+    for (spans, function, by) in series.metrics_pipelines() {
         let mut references = References::of(spans);
         if let Some(selection) = function.filter() {
             references.field(selection);

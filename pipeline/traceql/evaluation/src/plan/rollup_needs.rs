@@ -6,7 +6,7 @@ use vivace_proto::internal::SeriesKind;
 use vivace_trace::roles::keys;
 use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, FieldExpr, Intrinsic, MetricsFunction, Pipeline, Reach, SpansetExpr, SpansetOp,
-    Stage, Target,
+    Stage, Target, Visit,
 };
 
 use super::references::{Metrics, References};
@@ -39,11 +39,8 @@ impl RollupNeeds {
 
     /// Counted roles hold under a mask only where it splits no instance, so each pipeline needs the split keys.
     pub(super) fn add_mask(&mut self, mask: &FieldExpr) {
-        let mut references = References::default();
-        references.field(mask);
-
         // These attributes define an instance, so they split none.
-        self.of_mask = references.in_conditions;
+        self.of_mask = mask.attributes().cloned().collect();
         self.of_mask.retain(|attribute| !keys::DEPLOYMENT.contains(&attribute.answer_key()));
         if self.of_mask.is_empty() {
             return;
@@ -160,9 +157,7 @@ fn needs_only_sign(condition: &FieldExpr) -> bool {
         }
         FieldExpr::Not(inner) => needs_only_sign(inner),
         comparison => {
-            let mut references = References::default();
-            references.field(comparison);
-            !references.in_conditions.iter().any(is_nested_set_parent)
+            !comparison.attributes().any(is_nested_set_parent)
                 || eval::filter(comparison).is_ok_and(|node| !full_trace::node_needs(&node))
         }
     }

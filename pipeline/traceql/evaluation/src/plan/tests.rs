@@ -8,7 +8,6 @@ use vivace_model::{ErrorKind, WorkBudget, WorkEnd};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{SampleRate, Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind};
 use vivace_testkit::attribute;
-use vivace_traceql_results::Collector;
 
 use super::{Hints, PlanKind, ScanPlan};
 use crate::testing::{START, TestSpan, batch, runs, search, select, span, trace_id};
@@ -173,11 +172,7 @@ fn work_ends_with_the_budget_of_the_job() {
             break error;
         }
     };
-    assert_eq!((failed.kind(), failed), (ErrorKind::Invalid, out_of_time.clone()));
-    assert_eq!(
-        Collector::new(&plan).needed_rows(Vec::new(), &Spans::new(&full_batch, &all)).map(drop),
-        Err(out_of_time)
-    );
+    assert_eq!((failed.kind(), failed), (ErrorKind::Invalid, out_of_time));
     let Condition::Leaf(_, Test::TextMatches(matches)) = plan.condition() else {
         panic!("{:?}", plan.condition());
     };

@@ -15,7 +15,7 @@ use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{AttributeScope, SPAN_ID, START_TIME};
 use vivace_model::{UnixNanos, WorkMeter};
 use vivace_traceql_evaluation::{ColumnVector, EvalError, Filter, Lists, Selector, Spans, Value, Values};
-use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Relative, Target};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Relative, Target, Visit};
 
 use super::needed_rows::{NeededRows, SelectedTrace};
 
@@ -213,7 +213,7 @@ impl<'a> Batch<'a> {
 
     /// The rows for which an expression is true; `filter` is its compiled form.
     pub(super) fn matches(&self, expr: &FieldExpr, filter: &Filter) -> Result<BooleanBuffer, EvalError> {
-        if !needs_trace(expr) {
+        if !expr.attributes().any(Attribute::needs_trace) {
             return filter.matches(&self.spans());
         }
         let (of_all, rows) = (filter.matches(&self.filter_batch)?, self.rows.numbers());
@@ -270,15 +270,6 @@ fn take_items(items: &mut Vec<(u32, Value<'_>)>, rows: &[u32]) {
     });
 }
 
-fn needs_trace(expr: &FieldExpr) -> bool {
-    match expr {
-        FieldExpr::Literal(_) => false,
-        FieldExpr::Attribute(attribute) => attribute.needs_trace(),
-        FieldExpr::Not(inner) | FieldExpr::Negate(inner) => needs_trace(inner),
-        FieldExpr::Binary { left, right, .. } => needs_trace(left) || needs_trace(right),
-    }
-}
-
 /// Whether the column of this name may have values of the projection.
 fn has_column(projection: &Projection, name: &str) -> bool {
     let has_any = |scope| {
@@ -318,13 +309,14 @@ pub(super) fn mistyped(name: &str) -> EvalError {
 mod tests {
     use arrow::datatypes::Int32Type;
     use prost::Message;
-    use vivace_model::TenantId;
     use vivace_model::schema::NAME;
+    use vivace_model::{TenantId, WorkBudget, WorkEnd};
     use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
     use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
-    use vivace_traceql_evaluation::Selected;
+    use vivace_traceql_evaluation::{ScanPlan, Selected};
 
     use super::*;
+    use crate::Collector;
 
     const TRACE: [u8; 16] = [1; 16];
 
@@ -375,6 +367,17 @@ mod tests {
         assert!(Arc::ptr_eq(&texts(batch.columns().column(0)), &texts(names)));
         let other_rows = Batch::new(&filter, &some, &output, Some(&stored));
         assert_eq!(other_rows.unwrap_err(), EvalError::Batch("2 rows were expected, 3 came".into()));
+    }
+
+    #[test]
+    fn no_rows_are_read_once_the_budget_is_over() {
+        let stored = batch(&[span(1, 0)]);
+        let budget = WorkBudget::unlimited();
+        let plan = ScanPlan::of_summaries(vec![TRACE], &budget);
+        drop(budget.cancel_on_drop());
+
+        let needed = Collector::new(&plan).needed_rows(Vec::new(), &Spans::new(&stored, &runs(&stored)));
+        assert_eq!(needed.map(drop), Err(EvalError::Ended(WorkEnd::Cancelled)));
     }
 
     #[test]

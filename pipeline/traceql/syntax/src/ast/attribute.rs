@@ -28,6 +28,15 @@ impl Attribute {
         !self.is_own() || matches!(self.target, Target::Intrinsic(intrinsic) if intrinsic.needs_trace())
     }
 
+    /// The field of the role that it is, if any.
+    #[must_use]
+    pub const fn role(&self) -> Option<Intrinsic> {
+        match self.target {
+            Target::Intrinsic(field) if field.role_reach().is_some() => Some(field),
+            _ => None,
+        }
+    }
+
     /// Whether they differ at most in their spelling.
     #[must_use]
     pub fn is_same_as(&self, other: &Self) -> bool {

@@ -1,6 +1,6 @@
 //! Deconstructs conditions, for code that looks for particular ones in a query.
 
-use super::{Attribute, BinaryOp, FieldExpr, Literal};
+use super::{Attribute, BinaryOp, FieldExpr, Literal, Visit};
 
 impl FieldExpr {
     /// The parts between the occurrences of an operator.
@@ -35,11 +35,6 @@ impl FieldExpr {
 
     /// Whether all its attributes are such ones, and of the span itself.
     pub fn is_only_about(&self, is_such: &dyn Fn(&Attribute) -> bool) -> bool {
-        match self {
-            Self::Literal(_) => true,
-            Self::Attribute(attribute) => attribute.is_own() && is_such(attribute),
-            Self::Not(operand) | Self::Negate(operand) => operand.is_only_about(is_such),
-            Self::Binary { left, right, .. } => left.is_only_about(is_such) && right.is_only_about(is_such),
-        }
+        self.attributes().all(|attribute| attribute.is_own() && is_such(attribute))
     }
 }

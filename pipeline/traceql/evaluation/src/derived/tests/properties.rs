@@ -117,7 +117,8 @@ fn values(field: Intrinsic, derived: &RecordBatch, stored: &RecordBatch) -> Vec<
 fn scanned(field: Intrinsic, stored: &RecordBatch, mask: Option<&str>) -> Vec<String> {
     let mut query = format!("{{ }} | select({})", field.name());
     if let Some(mask) = mask {
-        query = VisibleSpans::parse(mask).unwrap().limit_roles(&query).unwrap();
+        let limited = VisibleSpans::parse(mask).unwrap().limit_roles(&parse(&query).unwrap());
+        query = limited.unwrap().unwrap_or(query);
     }
 
     let plan = ScanPlan::new(&search(&query)).unwrap();
