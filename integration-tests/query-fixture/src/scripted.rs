@@ -9,10 +9,11 @@ use tonic::{Request, Response, Status};
 use vivace_model::{Partition, UnixNanos};
 use vivace_proto::internal::querier_server::Querier;
 use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::search_job::Task;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    FoundRoot, FoundSpan, FoundSpanset, FoundTrace, FoundTraces, PartStream, SearchJob, SearchJobMetrics,
-    SearchJobPart, ServiceStats, TraceJob, TraceJobPart, TraceSummary,
+    Declined, FoundRoot, FoundSpan, FoundSpanset, FoundTrace, FoundTraces, PartStream, SearchJob,
+    SearchJobMetrics, SearchJobPart, ServiceStats, Sources, TraceJob, TraceJobPart, TraceSummary,
 };
 use vivace_query::Config;
 
@@ -72,16 +73,17 @@ impl Querier for Scripted {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        let mut job = request.into_inner();
-        if let Some(search) = &mut job.search
-            && matches!(search.kind, Some(Kind::WithRoles(_) | Kind::WithRevisedRoles(_)))
-        {
-            vivace_traceql_evaluation::unmark(search);
-        }
-
+        let job = request.into_inner();
         self.jobs.lock().push(job.clone());
         tokio::time::sleep((self.pause)(&job)).await;
-        let found = (self.script.lock())(&job)?;
+
+        // A script that does not care about digests leaves their blocks to scans.
+        let mut found = (self.script.lock())(&job)?;
+        let reads_digests = matches!(job.task, Some(Task::Lookup(_) | Task::Samples(_) | Task::Rollups(_)));
+        if reads_digests && !matches!(found, Found::Gaps(_) | Found::LookedUp(_) | Found::DurationBounds(_)) {
+            found = Found::Declined(Declined::default());
+        }
+
         let metrics = *self.metrics.lock();
         let part = SearchJobPart { found: Some(found), metrics: Some(metrics), through_offset: 0 };
         Ok(Response::new(stream::iter([Ok(part)]).boxed()))
@@ -96,13 +98,24 @@ pub fn is_summaries(job: &SearchJob) -> bool {
     matches!(job.search.as_ref().and_then(|search| search.kind.as_ref()), Some(Kind::Summaries(_)))
 }
 
-/// Paths of the blocks of a job.
-pub fn paths(job: &SearchJob) -> Vec<String> {
-    job.blocks.iter().filter_map(|block| block.block.as_ref()).map(|block| block.path.clone()).collect()
+fn sources(job: &SearchJob) -> Option<&Sources> {
+    match job.task.as_ref()? {
+        Task::Spans(sources) => Some(sources),
+        Task::FullTraces(scan) => scan.sources.as_ref(),
+        Task::Fetch(fetch) => fetch.sources.as_ref(),
+        _ => None,
+    }
 }
 
+/// Paths of the blocks that a job scans.
+pub fn paths(job: &SearchJob) -> Vec<String> {
+    let blocks = sources(job).into_iter().flat_map(|sources| &sources.blocks);
+    blocks.filter_map(|block| block.block.as_ref()).map(|block| block.path.clone()).collect()
+}
+
+/// The partition whose recent data a job reads.
 pub fn partition(job: &SearchJob) -> Option<u32> {
-    job.recent.as_ref().map(|recent| recent.partition)
+    sources(job)?.recent.map(|recent| recent.partition)
 }
 
 pub fn nothing() -> Found {

@@ -21,11 +21,6 @@ pub enum JobError {
     /// The job is malformed.
     #[error("job is not valid: {0}")]
     Invalid(String),
-    /// A newer query-frontend asks for something that this version does not know.
-    #[error(
-        "a newer version of Vivace sent a job of a kind that this one does not know: upgrade this querier first"
-    )]
-    UnknownKind,
     /// Too many jobs wait already.
     #[error("querier has too many jobs waiting (VIVACE_QUERIER_JOBS_WAITING_MAX), try again later")]
     Busy,
@@ -148,11 +143,9 @@ impl JobError {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            Self::Invalid(_)
-            | Self::UnknownKind
-            | Self::TooMuch { .. }
-            | Self::OutOfTime { .. }
-            | Self::OwnerOutOfTime(_) => ErrorKind::Invalid,
+            Self::Invalid(_) | Self::TooMuch { .. } | Self::OutOfTime { .. } | Self::OwnerOutOfTime(_) => {
+                ErrorKind::Invalid
+            }
             Self::Owner { code, .. } | Self::Tail { code, .. } => match code {
                 Code::InvalidArgument | Code::OutOfRange => ErrorKind::Invalid,
                 Code::FailedPrecondition => ErrorKind::Fenced,
@@ -202,31 +195,20 @@ impl JobError {
         ANSWERS.iter().any(|answer| text.contains(answer))
     }
 
-    /// Whether this process is too old for the job or for a block. Another one may not be.
-    const fn is_too_old(&self) -> bool {
-        matches!(self, Self::UnknownKind | Self::Block { source: BlockError::TooNew { .. }, .. })
-    }
-
     /// The block that is missing or damaged, so that the caller can answer without it. None if the block may be fine:
     /// the store does not answer, or the block is too new.
     fn unreadable_block(&self) -> Option<&str> {
         match self {
             Self::BlockGone { path } => Some(path),
-            Self::Block { path, source } if source.kind() == ErrorKind::Corrupt && !self.is_too_old() => {
-                Some(path)
-            }
+            Self::Block { source: BlockError::TooNew { .. }, .. } => None,
+            Self::Block { path, source } if source.kind() == ErrorKind::Corrupt => Some(path),
             _ => None,
         }
     }
 
     /// The gRPC code of the error. [`Code::OutOfRange`]: the search is valid but exceeds a limit.
-    /// [`Code::Unimplemented`]: a newer querier may know what this one does not.
     #[must_use]
     pub const fn code(&self) -> Code {
-        if self.is_too_old() {
-            return Code::Unimplemented;
-        }
-
         match (self, self.kind()) {
             (Self::Owner { code, .. } | Self::Tail { code, .. }, _) => *code,
             (Self::Busy | Self::Waited(_) | Self::Search(EvalError::Busy), _)
@@ -244,10 +226,7 @@ impl JobError {
 
 impl From<InvalidJob> for JobError {
     fn from(error: InvalidJob) -> Self {
-        match error {
-            InvalidJob::NoSearch => Self::Invalid(error.to_string()),
-            InvalidJob::UnknownKind => Self::UnknownKind,
-        }
+        Self::Invalid(error.to_string())
     }
 }
 
@@ -318,7 +297,7 @@ mod tests {
         assert_eq!(named(BlockError::Corrupt { path: path(), source }), (Code::DataLoss, name));
 
         let source = TooNew { found: 3, known: 2 };
-        assert_eq!(named(BlockError::TooNew { path: path(), source }), (Code::Unimplemented, None));
+        assert_eq!(named(BlockError::TooNew { path: path(), source }), (Code::DataLoss, None));
 
         let source = Arc::new(object_store::Error::NotImplemented {
             operation: "get".into(),

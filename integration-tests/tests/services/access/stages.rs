@@ -18,7 +18,7 @@ const TEST_LIMIT: Duration = Duration::from_secs(240);
 const RENEWED_LIMIT: Duration = Duration::from_secs(60);
 const QUERY_PAUSE: Duration = Duration::from_millis(100);
 const STAGES_SECRET: &str = "0123456789abcdef0123456789abcdef";
-const CALL: &str = "/vivace.internal.v1.Querier/Search";
+const CALL: &str = "/vivace.internal.v2.Querier/Search";
 
 /// A cluster, and a client with a token.
 struct Encrypted {

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use vivace_block::{BlockReader, ReaderConfig};
 use vivace_doubles::log::{MemoryHandle, MemoryLog};
+use vivace_job::Job;
 use vivace_log::{NewRecord, Retention, SharedLog, TopicSpec};
 use vivace_memory::Governor;
 use vivace_model::{Offset, Partition};
@@ -23,7 +24,7 @@ use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{
     JobMetrics, PartStream, RecentColumnsPart, RecentColumnsRequest, RecentSource, RecentTracePart,
-    RecentTraceRequest, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
+    RecentTraceRequest, SearchJobPart, TraceJob, TraceJobPart,
 };
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_proto::owners::Owner;
@@ -247,8 +248,8 @@ impl Fixture {
     }
 
     /// All parts of a search job's answer.
-    pub(super) async fn search(&self, job: SearchJob) -> Result<Vec<SearchJobPart>, Status> {
-        self.querier.search(Request::new(job)).await?.into_inner().try_collect().await
+    pub(super) async fn search(&self, job: Job) -> Result<Vec<SearchJobPart>, Status> {
+        self.querier.search(Request::new(job.into_message())).await?.into_inner().try_collect().await
     }
 
     pub(super) async fn start(&self, source: Source) -> Result<PartStream<TraceJobPart>, Status> {

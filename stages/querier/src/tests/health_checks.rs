@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use vivace_proto::internal::ScanBlock;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{ScanBlock, SearchJob};
 
 use super::fixture::{FakeIngester, Fixture};
-use super::search_fixture::{TestSpan, columns, counted, job, run, series, store, test_span, with_recent};
+use super::search_fixture::{
+    TestSpan, columns, counted, full_traces, job, run, series, store, test_span, with_recent,
+};
 use crate::Config;
 
 const HIDING: &str = "{ name = `query` && !span:healthCheck } | count_over_time()";
@@ -42,7 +44,10 @@ async fn without_probes_the_row_groups_are_left_to_subjobs() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     let blocks = blocks(&fixture, "cart").await;
 
-    let parts = fixture.search(SearchJob { may_split: true, ..job(&series(HIDING), &blocks) }).await.unwrap();
+    let mut splitting = job(&series(HIDING), &blocks);
+    full_traces(&mut splitting).may_split = true;
+
+    let parts = fixture.search(splitting).await.unwrap();
     let mut row_groups = 0;
     for part in parts {
         let Some(Found::Subjobs(subjobs)) = part.found else { continue };

@@ -11,7 +11,9 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::trace_job::Source;
 
 use super::fixture::{FakeIngester, Fixture, PARTITION, SPANS, part};
-use super::search_fixture::{columns, counted, encoded, job, series, test_span, traces, with_recent};
+use super::search_fixture::{
+    columns, counted, encoded, job, series, sources, test_span, traces, with_recent,
+};
 use crate::Config;
 
 /// Longer than an unused tail is cached.
@@ -147,7 +149,7 @@ async fn a_search_counts_each_span_once_from_any_offset() {
     // At the start of the shared records, before them, within them, after them, and at the end of the log.
     for from_offset in [20, 3, 41, 170, 200] {
         let mut job = with_recent(job(&series("{ name = `a` } | count_over_time()"), &[]));
-        job.recent.as_mut().unwrap().from_offset = from_offset;
+        sources(&mut job).recent.as_mut().unwrap().from_offset = from_offset;
         assert_eq!(counted(&fixture, job).await, (200 - from_offset) / 2, "from {from_offset}");
     }
 }

@@ -5,6 +5,7 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use prost::Message;
 use vivace_block::{with_version, write_block};
+use vivace_job::{FullTraceScan, Job, Sources, Task, TraceSeeds};
 use vivace_model::block::BlockDescription;
 use vivace_model::scan::Projection;
 use vivace_model::schema::{AttributeScope, fixed_fields};
@@ -12,8 +13,8 @@ use vivace_model::{Offset, OffsetRange, Sharding, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    BlockRef, FoundTraces, RecentColumnsPart, RecentSource, ScanBlock, Search, SearchJob, SearchJobMetrics,
-    SeriesKind, TracesKind,
+    BlockRef, FoundTraces, RecentColumnsPart, RecentSource, ScanBlock, Search, SearchJobMetrics, SeriesKind,
+    TracesKind,
 };
 use vivace_proto::otlp::trace::{ResourceSpans, Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, SealedBlock, decode_batches, encode_batch};
@@ -173,24 +174,51 @@ pub(super) fn series(query: &str) -> Search {
     search(query, Kind::Series(kind))
 }
 
-pub(super) fn job(search: &Search, blocks: &[ScanBlock]) -> SearchJob {
-    SearchJob { search: Some(search.clone()), blocks: blocks.to_vec(), ..SearchJob::default() }
+pub(super) fn job(search: &Search, blocks: &[ScanBlock]) -> Job {
+    Job {
+        search: search.clone(),
+        task: Task::Spans(Sources { blocks: blocks.to_vec(), ..Sources::default() }),
+    }
 }
 
-pub(super) fn with_recent(job: SearchJob) -> SearchJob {
+/// What a job that was made by [`job`] reads.
+pub(super) fn sources(job: &mut Job) -> &mut Sources {
+    let Task::Spans(sources) = &mut job.task else { panic!("the job is no scan of spans") };
+    sources
+}
+
+pub(super) fn with_recent(mut job: Job) -> Job {
     let recent = RecentSource { partition: PARTITION.0, from_offset: 0, log_only: false, incarnation: None };
-    SearchJob { recent: Some(recent), ..job }
+    sources(&mut job).recent = Some(recent);
+    job
+}
+
+/// Turns a job into a scan of all its full traces, and returns that scan.
+pub(super) fn full_traces(job: &mut Job) -> &mut FullTraceScan {
+    if let Task::Spans(sources) = &mut job.task {
+        job.task = Task::FullTraces(FullTraceScan {
+            sources: std::mem::take(sources),
+            near: None,
+            out_of_range: None,
+            seeds: TraceSeeds::All,
+            is_gap: false,
+            may_split: false,
+        });
+    }
+
+    let Task::FullTraces(scan) = &mut job.task else { panic!("the job is no scan") };
+    scan
 }
 
 /// The result of a job, its metrics, and the offset below which it is complete.
-pub(super) async fn run(fixture: &Fixture, job: SearchJob) -> (Found, SearchJobMetrics, u64) {
+pub(super) async fn run(fixture: &Fixture, job: Job) -> (Found, SearchJobMetrics, u64) {
     let mut parts = fixture.search(job).await.unwrap();
     assert_eq!(parts.len(), 1, "these answers are small");
     let part = parts.remove(0);
     (part.found.unwrap(), part.metrics.unwrap(), part.through_offset)
 }
 
-pub(super) async fn found(fixture: &Fixture, job: SearchJob) -> FoundTraces {
+pub(super) async fn found(fixture: &Fixture, job: Job) -> FoundTraces {
     match run(fixture, job).await.0 {
         Found::Traces(traces) => traces,
         other => panic!("{other:?}"),
@@ -202,7 +230,7 @@ pub(super) fn ids(found: &FoundTraces) -> Vec<u8> {
 }
 
 /// Counts of a count_over_time() without labels.
-pub(super) async fn counted(fixture: &Fixture, job: SearchJob) -> u64 {
+pub(super) async fn counted(fixture: &Fixture, job: Job) -> u64 {
     match run(fixture, job).await.0 {
         Found::Series(series) => series.series.iter().flat_map(|series| &series.counts).sum(),
         other => panic!("{other:?}"),

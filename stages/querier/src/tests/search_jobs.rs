@@ -6,21 +6,22 @@ use std::time::Duration;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use parking_lot::Mutex;
-use tonic::Code;
+use tonic::{Code, Status};
 use vivace_job::{FollowUp, Job, JobOutcome, Task};
 use vivace_memory::{Governor, Part};
-use vivace_model::ByteSize;
+use vivace_model::{ByteSize, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    CountFile, CountsJob, DigestLookup, DigestSection, FoundTags, FoundTrace, Gap, Search, SearchJob,
-    SummariesKind, TagNamesKind, TagValuesKind,
+    CountFile, CountsJob, DigestLookup, DigestSection, FoundTags, FoundTrace, Gap, Search, SummariesKind,
+    TagNamesKind, TagValuesKind,
 };
+use vivace_proto::version::refusal;
 
 use super::fixture::{FakeIngester, Fixture};
 use super::search_fixture::{
-    SECOND, START, TestSpan, columns, counted, encoded, found, ids, job, run, search, series, store,
-    test_span, traces, with_recent,
+    SECOND, START, TestSpan, columns, counted, encoded, found, full_traces, ids, job, run, search, series,
+    sources, store, test_span, traces, with_recent,
 };
 use crate::Config;
 
@@ -149,7 +150,7 @@ async fn each_span_counts_once_wherever_it_is() {
 
     // Without the owner.
     let mut log_only = with_recent(job(&counting, &[block]));
-    log_only.recent.as_mut().unwrap().log_only = true;
+    sources(&mut log_only).recent.as_mut().unwrap().log_only = true;
     assert_eq!(counted(&fixture, log_only).await, 31);
 }
 
@@ -167,11 +168,25 @@ async fn the_scan_of_a_gap_asks_the_owner_only_for_spans_of_its_time() {
     fixture.announce(Some("local")).await;
 
     let read_end = START + 60 * SECOND;
-    let job = with_recent(job(&series("{ } >> { } | count_over_time()"), &[]));
+    let mut job = with_recent(job(&series("{ } >> { } | count_over_time()"), &[]));
+    full_traces(&mut job).near = Some(UnixNanos(START)..UnixNanos(read_end));
     for is_gap in [true, false] {
-        counted(&fixture, SearchJob { read_start: START, read_end, is_gap, ..job.clone() }).await;
+        full_traces(&mut job).is_gap = is_gap;
+        counted(&fixture, job.clone()).await;
     }
     assert_eq!(*asked.lock(), [(true, read_end), (false, read_end)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_is_read_in_place_of_an_owner_of_another_version() {
+    for refused in [refusal("/vivace.internal.v0.Recent/Columns"), Status::unimplemented("")] {
+        let ingester = FakeIngester::of_columns(move |_| Err(refused.clone()));
+        let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
+        fixture.announce(Some("local")).await;
+        fixture.append_values([encoded(&[test_span(1, 1, 0, 1, "a"), test_span(1, 2, 1, 2, "b")])]).await;
+
+        assert_eq!(counted(&fixture, with_recent(job(&series("{ } | count_over_time()"), &[]))).await, 2);
+    }
 }
 
 #[tokio::test]
@@ -232,14 +247,13 @@ async fn summaries_of_given_traces_are_returned() {
 async fn errors_say_what_to_do() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     let block = store(&fixture, "block", &[test_span(1, 1, 0, 1, "a")], 100).await;
-    let code = async |job: SearchJob| fixture.search(job).await.unwrap_err().code();
+    let code = async |job: Job| fixture.search(job).await.unwrap_err().code();
 
     assert_eq!(code(job(&traces("{ name = ", 1), &[])).await, Code::InvalidArgument);
-    assert_eq!(code(SearchJob::default()).await, Code::InvalidArgument);
 
     let search = traces("{ name = `a` }", 1);
-    let of_newer_frontend = Search { kind: None, ..search.clone() };
-    assert_eq!(code(job(&of_newer_frontend, &[])).await, Code::Unimplemented);
+    let without_kind = Search { kind: None, ..search.clone() };
+    assert_eq!(code(job(&without_kind, &[])).await, Code::InvalidArgument);
 
     let tenant = Search { tenant: "a/b".into(), ..search.clone() };
     assert_eq!(code(job(&tenant, &[])).await, Code::InvalidArgument);
@@ -310,8 +324,8 @@ async fn recent_data_counts_by_its_memory() {
 async fn a_digest_that_cannot_be_read_leaves_its_blocks_to_a_scan() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     let outcome = async |search: Search, task: Task| {
-        let parts = fixture.search(Job { search, task: task.clone() }.into_message()).await.unwrap();
-        JobOutcome::of_parts(&task, parts.into_iter().filter_map(|part| part.found).collect())
+        let parts = fixture.search(Job { search, task }).await.unwrap();
+        JobOutcome::of_parts(parts.into_iter().filter_map(|part| part.found).collect())
     };
 
     let missing = CountFile { path: "missing".into(), bytes: 100, footer_bytes: 50, invalid: Vec::new() };

@@ -4,20 +4,21 @@ use std::ops::Range;
 
 use vivace_digest::hash_index::{IndexBuilder, Location};
 use vivace_digest::{DigestFolder, DigestId, SectionKind, trace_ids};
+use vivace_job::Job;
 use vivace_memory::{Governor, Part, Shares};
 use vivace_model::{Partition, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    BlockRef, FoundTrace, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SearchJobMetrics,
+    BlockRef, FoundTrace, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJobMetrics,
     TraceIdIndex, TracesKind,
 };
 use vivace_spans::BlockConfig;
 
 use super::fixture::{FakeIngester, Fixture};
 use super::search_fixture::{
-    SECOND, START, TestSpan, columns, counted, encoded, found, ids, job, run, series, store, store_as,
-    store_by_id, test_span, traces, with_recent,
+    SECOND, START, TestSpan, columns, counted, encoded, found, full_traces, ids, job, run, series, store,
+    store_as, store_by_id, test_span, traces, with_recent,
 };
 use crate::Config;
 
@@ -63,7 +64,7 @@ async fn sliced(fixture: &Fixture, path: &str, spans: &[TestSpan], slice_rows: u
 }
 
 /// A job as the query-frontend plans it, for a range in seconds.
-fn ranged(search: Search, range: &Range<u64>, blocks: &[ScanBlock]) -> SearchJob {
+fn ranged(search: Search, range: &Range<u64>, blocks: &[ScanBlock]) -> Job {
     let start = START + range.start * SECOND;
     let end = START + range.end * SECOND;
     let slack = 1800 * SECOND;
@@ -75,8 +76,11 @@ fn ranged(search: Search, range: &Range<u64>, blocks: &[ScanBlock]) -> SearchJob
         ..OutOfRangeBlocks::default()
     };
 
-    let job = job(&Search { start, end, ..search }, blocks);
-    SearchJob { read_start: start - slack, read_end: end + slack, out_of_range: Some(out_of_range), ..job }
+    let mut job = job(&Search { start, end, ..search }, blocks);
+    let scan = full_traces(&mut job);
+    scan.near = Some(UnixNanos(start - slack)..UnixNanos(end + slack));
+    scan.out_of_range = Some(out_of_range);
+    job
 }
 
 /// Blocks of 500 seconds each. In one trace of three, some spans are ten minutes early or late.
@@ -190,7 +194,7 @@ async fn a_trace_is_followed_if_only_its_slices_together_are_long() {
     let mut job = ranged(traces("{ name = `far` } << { name = `b` }", 9), &(0..3000), &blocks);
     let time = START + 90_000 * SECOND;
     let far = OutOfRangeBlock { block: far, start_min: time, end_max: time + SECOND };
-    job.out_of_range.as_mut().unwrap().blocks.push(far);
+    full_traces(&mut job).out_of_range.as_mut().unwrap().blocks.push(far);
     assert_eq!(ids(&found(&fixture, job).await), [100]);
 }
 
@@ -286,7 +290,7 @@ async fn a_job_says_if_it_has_not_followed_all_traces_without_a_root() {
 
         let mut job = ranged(series("{ } > { name = `b` } | count_over_time()"), &(8000..10_000), &[near]);
         let block = Some(BlockRef { rows, ..out_of_range.clone() });
-        let far = job.out_of_range.as_mut().unwrap();
+        let far = full_traces(&mut job).out_of_range.as_mut().unwrap();
         far.blocks.push(OutOfRangeBlock { block, start_min: START, end_max: START + 200 * SECOND });
         far.indexes.extend(has_index.then(|| index.clone()));
 

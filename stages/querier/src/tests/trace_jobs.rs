@@ -122,7 +122,7 @@ async fn a_block_of_a_newer_version_is_refused_even_for_other_traces() {
     fixture.store.put(&path, as_newer_version(&file).into()).await.unwrap();
 
     let status = fixture.run(source(vec![block])).await.unwrap_err();
-    assert_eq!(status.code(), Code::Unimplemented);
+    assert_eq!(status.code(), Code::DataLoss);
     let message = status.message();
     assert!(message.contains("blocks/1") && message.contains("upgrade this stage first"), "{message}");
 }
@@ -134,11 +134,8 @@ async fn malformed_jobs_are_refused() {
     let right = TraceJob { tenant: "a".into(), trace_id: vec![1; 16], bytes_max: 0, source, excerpt: None };
     fixture.querier.trace(Request::new(right.clone())).await.map(drop).unwrap();
 
-    let unknown = TraceJob { source: None, ..right.clone() };
-    let status = fixture.querier.trace(Request::new(unknown)).await.map(drop).unwrap_err();
-    assert_eq!(status.code(), Code::Unimplemented, "of a newer query-frontend");
-
     for wrong in [
+        TraceJob { source: None, ..right.clone() },
         TraceJob { tenant: "a/b".into(), ..right.clone() },
         TraceJob { trace_id: vec![1; 15], ..right.clone() },
     ] {

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use vivace_job::TraceSeeds;
 use vivace_memory::{Governor, Part};
 use vivace_model::ByteSize;
 use vivace_model::scan::TraceShare;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{
-    JointSearch, NamedTrace, RecentColumnsPart, RecentColumnsRequest, Search, SearchJob,
-};
+use vivace_proto::internal::{NamedTrace, RecentColumnsPart, RecentColumnsRequest, Search};
 
 use super::fixture::{FakeIngester, Fixture};
 use super::search_fixture::{
-    TestSpan, columns_in_parts, counted, encoded, ids, job, run, series, test_span, traces, with_recent,
+    TestSpan, columns_in_parts, counted, encoded, full_traces, ids, job, run, series, sources, test_span,
+    traces, with_recent,
 };
 use crate::Config;
 
@@ -118,9 +118,9 @@ async fn a_trace_of_several_tenants_is_complete_in_its_share() {
         let fixture = Fixture::new(config, &[("local", &ingester)]).await;
         fixture.announce(Some("local")).await;
 
-        let job = with_recent(job(&series("{ span.number = 1 } >> { } | count_over_time()"), &[]));
-        let joint = Some(JointSearch { search: job.search, tenants: tenants.map(str::to_owned).into() });
-        assert_eq!(counted(&fixture, SearchJob { search: None, joint, ..job }).await, 40 * 9);
+        let mut job = with_recent(job(&series("{ span.number = 1 } >> { } | count_over_time()"), &[]));
+        sources(&mut job).joint_tenants = tenants.map(str::to_owned).into();
+        assert_eq!(counted(&fixture, job).await, 40 * 9);
     }
 }
 
@@ -156,7 +156,8 @@ async fn the_job_of_a_named_trace_reads_no_other_recent_trace() {
     for chain in chains().chunks(10) {
         let trace = chain[0].trace;
         let named = NamedTrace { trace_id: vec![trace; 16], end: u64::MAX, ..NamedTrace::default() };
-        let job = SearchJob { named: Some(named), ..with_recent(job(&search, &[])) };
+        let mut job = with_recent(job(&search, &[]));
+        full_traces(&mut job).seeds = TraceSeeds::Named(Box::new(named));
 
         let (found, metrics, _) = run(&fixture, job).await;
         let Found::Traces(found) = &found else { panic!("{found:?}") };

@@ -420,7 +420,7 @@ async fn callers_cannot_pose_as_stages() {
     for call in calls(definition) {
         for service in ["Querier", "Recent"] {
             for caller in [None, Some("all-of-one")] {
-                let request = Request::post(format!("/vivace.internal.v1.{service}/{call}"));
+                let request = Request::post(format!("/vivace.internal.v2.{service}/{call}"));
                 let (status, _) = guarded.ask(Port::Grpc, request.body(Body::empty()).unwrap(), caller).await;
                 assert_eq!(status, 401, "{service}/{call}");
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos, nanos};
 use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::search_job::Task;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
     BoundedTime, DurationBounds, FoundSeries, FoundTraces, JobCosts, SearchJob, SearchJobMetrics,
@@ -163,12 +164,12 @@ async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16,
         end: UnixNanos::from_secs(DAY + (number + 1) * HOUR).0,
         duration_max: Some(number + 1),
     };
-    let querier = Scripted::new(move |job| match job.counts {
-        Some(_) => Ok(Found::DurationBounds(DurationBounds {
+    let querier = Scripted::new(move |job| match job.task {
+        Some(Task::Rollups(_)) => Ok(Found::DurationBounds(DurationBounds {
             times: (0..16).map(hour).collect(),
             ..DurationBounds::default()
         })),
-        None => Ok(nothing()),
+        _ => Ok(nothing()),
     });
     let costs = Some(JobCosts { cpu: nanos(cpu_of_hour), ..JobCosts::default() });
     *querier.metrics.lock() = SearchJobMetrics { costs, processors: 2, ..SearchJobMetrics::default() };
@@ -192,7 +193,7 @@ async fn slowest_of_whole_hours(block_rows: u64, cpu_of_hour: Duration) -> (u16,
     let route = format!("search?order=slowest&limit=64&start={DAY}&end={}", 2 * DAY);
     let answer = fixture.get(&format!("/api/{route}"), &[]).await;
     let jobs = querier.finds();
-    assert!(jobs.iter().any(|job| job.counts.is_some()), "the bounds were asked for");
+    assert!(jobs.iter().any(|job| matches!(job.task, Some(Task::Rollups(_)))), "the bounds were asked for");
 
     let scanned_hours = jobs.iter().filter(|job| paths(job).len() >= 6).count();
 

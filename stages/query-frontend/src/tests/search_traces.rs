@@ -90,7 +90,7 @@ async fn old_blocks_are_not_read_once_the_newest_traces_are_final() {
     assert!(jobs < 30, "{jobs} jobs");
     // Summaries only cover blocks in the time range of a trace.
     for job in querier.jobs.lock().iter().filter(|job| is_summaries(job)) {
-        assert!(job.blocks.len() <= 1 && job.recent.is_some(), "{job:?}");
+        assert!(paths(job).len() <= 1 && partition(job).is_some(), "{job:?}");
     }
     let all = fixture.get("/api/search?q=%7B%7D&limit=100", &[]).await;
     assert_eq!(ids(&all).len(), 60);
@@ -112,7 +112,7 @@ async fn few_blocks_are_read_before_recent_data_has_answered() {
     }
     fixture.refresh().await;
     assert_eq!(ids(&fixture.get("/api/search?q=%7B%7D&limit=3", &[]).await), ["30", "20", "10"]);
-    let blocks = querier.finds().iter().filter(|job| !job.blocks.is_empty()).count();
+    let blocks = querier.finds().iter().filter(|job| !paths(job).is_empty()).count();
     assert_eq!(blocks, 4, "the newest of each partition");
 }
 
@@ -178,7 +178,7 @@ async fn partitions_are_asked_for_their_share_and_again_if_they_have_more() {
         let partitions: std::sync::Arc<Mutex<HashMap<String, u32>>> = std::sync::Arc::default();
         let known = std::sync::Arc::clone(&partitions);
         let querier = Scripted::new(move |job| match &job.search.as_ref().unwrap().kind {
-            Some(Kind::Traces(kind)) if job.recent.is_none() => {
+            Some(Kind::Traces(kind)) if partition(job).is_none() => {
                 let partition = known.lock()[&paths(job)[0]];
                 let own = (20..120_u8).rev().filter(|id| partition == owner(*id));
                 let all: Vec<_> = own.map(|id| found(id, u64::from(id))).collect();
@@ -196,7 +196,7 @@ async fn partitions_are_asked_for_their_share_and_again_if_they_have_more() {
         let newest: Vec<_> = (100..120_u8).rev().map(|id| format!("{id:x}")).collect();
         assert_eq!(ids(&fixture.get("/api/search?q=%7B%7D", &[]).await), newest);
         let limit = |job: &SearchJob| match job.search.as_ref()?.kind.as_ref()? {
-            Kind::Traces(kind) if job.recent.is_none() => Some(kind.limit),
+            Kind::Traces(kind) if partition(job).is_none() => Some(kind.limit),
             _ => None,
         };
         querier.finds().iter().filter_map(limit).collect::<Vec<_>>()
@@ -212,7 +212,7 @@ async fn a_partition_whose_view_is_too_old_is_searched_again_alone() {
         if partition(job) == Some(1) && !is_summaries(job) && stale.fetch_add(1, Ordering::Relaxed) < 3 {
             return Err(Status::failed_precondition("gone"));
         }
-        Ok(if job.recent.is_some() { nothing() } else { traces_of(vec![found(9, 50)]) })
+        Ok(if partition(job).is_some() { nothing() } else { traces_of(vec![found(9, 50)]) })
     });
     let fixture = querier.fixture(config()).await;
     block_at(&fixture, 1, 50).await;

@@ -164,17 +164,6 @@ async fn the_last_line_names_damaged_blocks() {
     assert!(last["message"].as_str().unwrap().contains(lost.as_ref()), "{text}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn queriers_that_know_only_the_newest_give_no_answer() {
-    let querier = Scripted::new(|job| match job.search.as_ref().unwrap().kind {
-        Some(Kind::Traces(_)) => Ok(nothing()),
-        _ => Err(Status::unimplemented("only newer versions know this kind of search")),
-    });
-    let fixture = querier.fixture(Config::default()).await;
-    assert_eq!(fixture.get("/api/search", &[]).await.status, 200);
-    assert_eq!(fixture.get("/api/search?order=slowest", &[]).await.status, 500);
-}
-
 #[tokio::test]
 async fn one_partition_may_have_all_of_the_slowest() {
     // As a querier does, it does not say that it has skipped others.

@@ -18,6 +18,7 @@ use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_model::time_units::SECOND;
 use vivace_model::{ByteSize, Partition, UnixNanos};
 use vivace_proto::internal::querier_server::Querier;
+use vivace_proto::internal::search_job::Task;
 use vivace_proto::internal::{PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_query::rfc_3339;
@@ -80,7 +81,7 @@ impl Querier for Slow {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, job: Request<SearchJob>) -> tonic::Result<Response<Self::SearchStream>> {
-        if job.get_ref().tail.is_some() {
+        if matches!(job.get_ref().task, Some(Task::Tail(_))) {
             tokio::time::sleep(self.1).await;
         }
         self.0.search(job).await

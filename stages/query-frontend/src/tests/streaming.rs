@@ -20,7 +20,7 @@ use vivace_proto::tempopb::{
 };
 
 use super::fixture::{Fixture, StreamingApi};
-use super::scripted::{Scripted, block_at, found, is_summaries, nothing, paths, traces_of};
+use super::scripted::{Scripted, block_at, found, is_summaries, nothing, partition, paths, traces_of};
 use crate::Config;
 
 fn config() -> Config {
@@ -53,7 +53,7 @@ async fn traces_are_reported_once_they_are_final_and_all_of_them_at_the_end() {
     let blocks: std::sync::Arc<parking_lot::Mutex<Vec<String>>> = std::sync::Arc::default();
     let known = std::sync::Arc::clone(&blocks);
     let querier = Scripted::slow(Duration::from_millis(200), move |job: &SearchJob| {
-        if is_summaries(job) || job.recent.is_some() {
+        if is_summaries(job) || partition(job).is_some() {
             return Ok(nothing());
         }
         let number = known.lock().iter().position(|path| paths(job).contains(path)).unwrap();
@@ -283,8 +283,7 @@ async fn arriving(fixture: &Fixture, encoding: &str) -> BodyDataStream {
 #[tokio::test(start_paused = true)]
 async fn each_line_is_the_whole_answer_so_far() {
     let querier = Scripted::slow(Duration::from_millis(400), |job: &SearchJob| {
-        let number =
-            job.recent.as_ref().filter(|_| !is_summaries(job)).map(|recent| recent.partition as u8 + 1);
+        let number = partition(job).filter(|_| !is_summaries(job)).map(|partition| partition as u8 + 1);
         Ok(number.map_or_else(nothing, |number| traces_of(vec![found(number, 100 + u64::from(number))])))
     });
     let fixture = querier.fixture(config()).await;

@@ -31,9 +31,9 @@ async fn fixture() -> Fixture {
     let blocks: Arc<Mutex<Vec<String>>> = Arc::default();
     let known = Arc::clone(&blocks);
 
-    let pause = |job: &SearchJob| Duration::from_secs(job.recent.is_none().into());
+    let pause = |job: &SearchJob| Duration::from_secs(partition(job).is_none().into());
     let querier = Scripted::with_pause(pause, move |job: &SearchJob| {
-        if job.recent.is_some() {
+        if partition(job).is_some() {
             return Ok(nothing());
         }
         let block = 1 + known.lock().iter().position(|path| paths(job).contains(path)).unwrap() as u8;

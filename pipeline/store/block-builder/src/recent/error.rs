@@ -23,9 +23,6 @@ pub(super) enum RecentError {
     Invalid(String),
     #[error("tenant: {0}")]
     Tenant(#[from] TenantError),
-    /// The querier reads the log instead.
-    #[error("only newer versions know this kind of search")]
-    UnknownKind,
     #[error("partition {0} is not held here")]
     NotHeld(Partition),
     #[error(transparent)]
@@ -76,7 +73,6 @@ impl From<RecentError> for Status {
             | RecentError::FollowerMemory(MemoryExhausted { never: true, .. }) => Code::OutOfRange,
             RecentError::Search(source) if source.kind() == ErrorKind::Invalid => Code::InvalidArgument,
             RecentError::Invalid(_) | RecentError::Tenant(_) => Code::InvalidArgument,
-            RecentError::UnknownKind => Code::Unimplemented,
             RecentError::NotHeld(_) => Code::NotFound,
             RecentError::NotBuffered(NotBuffered::OriginalsGone) => Code::Aborted,
             RecentError::NotBuffered(_) | RecentError::Truncated { .. } => Code::FailedPrecondition,

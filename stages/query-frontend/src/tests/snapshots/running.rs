@@ -28,7 +28,7 @@ impl Querier for Metered {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, job: Request<SearchJob>) -> tonic::Result<Response<Self::SearchStream>> {
-        let counted = job.get_ref().tail.is_some().then(|| Arc::clone(&self.1));
+        let counted = matches!(job.get_ref().task, Some(Task::Tail(_))).then(|| Arc::clone(&self.1));
         let parts = self.0.search(job).await?.into_inner().inspect_ok(move |part| {
             if let Some((counted, metrics)) = counted.as_ref().zip(part.metrics) {
                 counted.jobs.fetch_add(1, Ordering::Relaxed);

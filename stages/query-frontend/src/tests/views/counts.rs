@@ -7,7 +7,11 @@ use futures::TryStreamExt;
 use tonic::{Response, Status};
 use vivace_model::{Partition, Random, TenantId};
 use vivace_proto::internal::querier_server::Querier;
-use vivace_proto::internal::{PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
+use vivace_proto::internal::search_job::Task;
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{
+    Declined, PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
+};
 
 use self::store::{FIRST, MINUTE, Store, trace};
 use super::*;
@@ -278,16 +282,22 @@ async fn a_missing_file_is_replaced_by_a_newer_catalog_or_else_by_a_scan() {
     }
 }
 
-/// A querier that does not know jobs of rollups.
-struct Older(QuerierService);
+/// A querier that can use no rollups.
+struct Declining(QuerierService);
 
 #[tonic::async_trait]
-impl Querier for Older {
+impl Querier for Declining {
     type TraceStream = PartStream<TraceJobPart>;
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, job: tonic::Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        self.0.search(job.map(|job| SearchJob { counts: None, ..job })).await
+        if !matches!(job.get_ref().task, Some(Task::Rollups(_))) {
+            return self.0.search(job).await;
+        }
+
+        let found = Some(Found::Declined(Declined::default()));
+        let part = SearchJobPart { found, metrics: Some(Default::default()), through_offset: 0 };
+        Ok(Response::new(Box::pin(futures::stream::iter([Ok(part)]))))
     }
 
     async fn trace(&self, job: tonic::Request<TraceJob>) -> Result<Response<Self::TraceStream>, Status> {
@@ -296,14 +306,14 @@ impl Querier for Older {
 }
 
 #[tokio::test]
-async fn an_older_querier_scans() {
+async fn spans_are_scanned_if_a_querier_declines_their_rollups() {
     let mut store = Store::with_counted_traces(0..30).await;
-    let fake = Some(Arc::new(Older(store.scanning.fixture.querier.service())) as _);
+    let fake = Some(Arc::new(Declining(store.scanning.fixture.querier.service())) as _);
     let bucket = Some(Arc::clone(&store.scanning.fixture.store));
     store.counting.fixture = Fixture::new(Options { fake, store: bucket, ..Options::default() }).await;
 
     for path in totals().iter().chain(&views()) {
-        store.assert_same(path, "older").await;
+        store.assert_same(path, "declined").await;
     }
 }
 

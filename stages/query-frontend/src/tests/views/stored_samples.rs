@@ -6,6 +6,7 @@ use vivace_digest::DigestFolder;
 use vivace_digest::samples::is_drawn;
 use vivace_model::time_units::HOUR;
 use vivace_model::{ByteSize, TenantId};
+use vivace_proto::internal::search_job::Task;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundSeries, SearchJob};
 use vivace_proto::otlp::trace::Status;
@@ -13,7 +14,7 @@ use vivace_query_fixture::digest_blocks;
 
 use super::*;
 use crate::tests::fixture::PARTITIONS;
-use crate::tests::scripted::Scripted;
+use crate::tests::scripted::{Scripted, paths};
 
 const TRACES: u64 = 8000;
 /// The hint that asks for the densest tier, however few spans there are.
@@ -196,17 +197,18 @@ async fn the_blocks_of_damaged_samples_are_scanned() {
 }
 
 #[tokio::test]
-async fn the_blocks_are_scanned_if_queriers_know_no_samples() {
-    let older = Scripted::new(|_: &SearchJob| Ok(Found::Series(FoundSeries::default())));
-    let caller = with_samples(Options { fake: Some(Arc::clone(&older) as _), ..Options::default() }).await;
+async fn the_blocks_are_scanned_if_queriers_decline_their_samples() {
+    let declining = Scripted::new(|_: &SearchJob| Ok(Found::Series(FoundSeries::default())));
+    let caller =
+        with_samples(Options { fake: Some(Arc::clone(&declining) as _), ..Options::default() }).await;
 
     for query in [CHILDREN, SELF_TIME] {
-        older.jobs.lock().clear();
+        declining.jobs.lock().clear();
         caller.instant(&format!("{query} {STORED}")).await;
 
-        let jobs = older.finds();
-        assert!(jobs.iter().any(|job| job.samples.is_some() && job.blocks.is_empty()), "{query}");
-        assert_eq!(jobs.iter().map(|job| job.blocks.len()).sum::<usize>(), 2, "{query}");
+        let jobs = declining.finds();
+        assert!(jobs.iter().any(|job| matches!(job.task, Some(Task::Samples(_)))), "{query}");
+        assert_eq!(jobs.iter().map(|job| paths(job).len()).sum::<usize>(), 2, "{query}");
     }
 }
 

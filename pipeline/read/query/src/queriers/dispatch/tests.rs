@@ -10,6 +10,7 @@ use vivace_memory::Governor;
 use vivace_model::ErrorKind;
 use vivace_proto::internal::querier_server::Querier;
 use vivace_proto::internal::{JobMetrics, PartStream, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
+use vivace_proto::version::refusal;
 
 use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, JobFailure, Queriers, WithoutMemory};
@@ -26,6 +27,8 @@ struct Flaky {
 enum Failure {
     /// The request fails with this code.
     Code(Code),
+    /// The querier refuses the version of the request.
+    OtherVersion,
     /// After a part, the stream ends.
     CutOff,
     /// After a part, the stream fails.
@@ -64,6 +67,7 @@ impl Querier for Flaky {
         } else {
             match self.failure {
                 Failure::Code(code) => return Err(Status::new(code, "not now")),
+                Failure::OtherVersion => return Err(refusal("/vivace.internal.v0.Querier/Trace")),
                 Failure::CutOff => vec![Ok(part("half", false))],
                 Failure::Reset => vec![Ok(part("half", false)), Err(Status::unavailable("reset"))],
             }
@@ -90,7 +94,7 @@ async fn a_failed_job_is_retried_elsewhere_without_its_partial_answer() {
         Failure::Code(Code::Unavailable),
         Failure::Code(Code::ResourceExhausted),
         Failure::Code(Code::Unknown),
-        Failure::Code(Code::Unimplemented),
+        Failure::OtherVersion,
         Failure::CutOff,
         Failure::Reset,
     ] {
@@ -109,15 +113,26 @@ async fn a_failed_job_is_retried_elsewhere_without_its_partial_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_single_newer_querier_is_found_among_many_older_ones() {
-    let unknown = Failure::Code(Code::Unimplemented);
-    let older = [(); 20].map(|()| Flaky::new(usize::MAX, unknown));
-    let newer = Flaky::new(0, unknown);
-    let dispatcher = dispatcher(&Vec::from_iter(older.iter().chain([&newer])));
+async fn the_only_querier_of_our_version_is_found_among_many_others() {
+    for failure in [Failure::OtherVersion, Failure::Code(Code::Unimplemented)] {
+        let others = [(); 20].map(|()| Flaky::new(usize::MAX, failure));
+        let ours = Flaky::new(0, failure);
+        let dispatcher = dispatcher(&Vec::from_iter(others.iter().chain([&ours])));
 
-    for _ in 0..10 {
-        assert_eq!(run(&dispatcher).await.unwrap(), ["one", "two"]);
+        for _ in 0..10 {
+            assert_eq!(run(&dispatcher).await.unwrap(), ["one", "two"]);
+        }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_querier_of_our_version_each_is_asked_once() {
+    let others = [Failure::OtherVersion, Failure::Code(Code::Unimplemented)]
+        .map(|failure| Flaky::new(usize::MAX, failure));
+
+    let failure = run(&dispatcher(&others.each_ref())).await.unwrap_err();
+    assert!(matches!(failure, JobFailure::Query(QueryError::OtherVersion)));
+    assert!(others.iter().all(|other| other.attempts() == 1));
 }
 
 #[tokio::test(start_paused = true)]

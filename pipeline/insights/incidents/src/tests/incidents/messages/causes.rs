@@ -22,8 +22,7 @@ impl Querier for SlowDraw {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, job: Request<SearchJob>) -> tonic::Result<Response<Self::SearchStream>> {
-        let mut search = job.get_ref().search.clone().unwrap_or_default();
-        vivace_traceql_evaluation::unmark(&mut search);
+        let search = job.get_ref().search.clone().unwrap_or_default();
         let is_draw = matches!(search.kind, Some(Kind::Draw(_)));
         let delay = self.delay.lock().take_if(|_| is_draw);
 

@@ -7,6 +7,7 @@ use object_store::ObjectStore;
 use vivace_api::answers::{Action, AnswerScope, IncidentAnswer};
 use vivace_model::TenantId;
 use vivace_proto::internal::querier_server::Querier;
+use vivace_proto::internal::search_job::Task;
 use vivace_proto::internal::{PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 use vivace_storage::{Document, watch};
 
@@ -181,7 +182,7 @@ impl Querier for Recounting {
     ) -> tonic::Result<tonic::Response<Self::SearchStream>> {
         let job = request.get_ref();
         let reads_days = job.search.as_ref().is_some_and(|search| search.start < NOW.0 - 48 * 60 * MINUTE);
-        if reads_days && job.tail.is_none() && !self.is_done.load(Ordering::Relaxed) {
+        if reads_days && !matches!(job.task, Some(Task::Tail(_))) && !self.is_done.load(Ordering::Relaxed) {
             return Err(tonic::Status::out_of_range("too many spans"));
         }
         self.querier.get().unwrap().search(request).await
