@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the previous version beside the current one. The previous one is the newest tag before this commit, or the release
+# Upgrades from the previous version under load. The previous one is the newest tag before this commit, or the release
 # 0187fce1 if there is no tag; PREVIOUS names another, and VIVACE_PREVIOUS_BINARY one that is built already.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,7 +13,7 @@ if [ -z "${VIVACE_PREVIOUS_BINARY:-}" ]; then
     git worktree prune
     [ -d "$source" ] || git worktree add --detach "$source" "$previous"
     git -C "$source" checkout --quiet --detach "$previous"
-    # It may need other packages, as 0.4 needs the headers of libcurl.
+    # It may need other packages.
     "$source/scripts/setup.sh"
     # A folder of its own, so that neither build replaces the other's.
     (cd "$source" && CARGO_TARGET_DIR="$PWD/../build" cargo build --locked --package vivace)
@@ -28,7 +28,7 @@ if [ -n "${source:-}" ]; then
     packages="$PWD/target/previous/packages"
     rm -rf "$packages"
     QUICK=1 "$source/packaging/pack.sh" "$(dpkg --print-architecture)" "$VIVACE_PREVIOUS_BINARY" "$packages"
-    PREVIOUS_DEB="$(echo "$packages"/*.deb)" scripts/test-packages.sh "${CARGO_TARGET_DIR:-target}/debug/vivace" -k rollback
+    PREVIOUS_DEB="$(echo "$packages"/*.deb)" scripts/test-packages.sh "${CARGO_TARGET_DIR:-target}/debug/vivace" -k upgrade_from_the_previous
 else
     echo "== the upgrade of the Debian package is not tested with VIVACE_PREVIOUS_BINARY"
 fi

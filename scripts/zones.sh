@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # Runs the faults between three zones, all of them unless VIVACE_ZONES says which, and puts the results into their page.
-# VIVACE_PREVIOUS_BINARY names the release that the cell `upgrade` rolls back to and upgrades from.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -13,7 +13,6 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use vivace_model::{SpanId, TraceId};
 
 use crate::acknowledged::SpanKey;
-use crate::ledger::read_ledger;
 
 /// How often each span occurs in the blocks that `chosen` names, or in all blocks of the store. Reads the files as
 /// any reader of Parquet would, without Vivace's own code.
@@ -42,22 +41,6 @@ pub async fn stored_spans(
         }
     }
     Ok(counts)
-}
-
-/// The `vivace.version` of each live block, sorted.
-///
-/// # Errors
-/// When the store does not answer or a file is not as it should be.
-pub async fn live_versions(store: &Arc<dyn ObjectStore>) -> anyhow::Result<Vec<u32>> {
-    let mut versions = Vec::new();
-    for path in read_ledger(store).await?.into_values().flat_map(|chain| chain.live) {
-        let reader = ParquetRecordBatchReaderBuilder::try_new(store.get(&path).await?.bytes().await?)?;
-        let mut pairs = reader.metadata().file_metadata().key_value_metadata().into_iter().flatten();
-        let version = pairs.find(|pair| pair.key == "vivace.version").and_then(|pair| pair.value.as_ref());
-        versions.push(version.with_context(|| format!("{path} has no version"))?.parse()?);
-    }
-    versions.sort_unstable();
-    Ok(versions)
 }
 
 fn count(batch: &RecordBatch, counts: &mut HashMap<SpanKey, u32>) -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! Kafka, an S3 server and each stage as a process of its own.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,23 +45,26 @@ impl Cluster {
     /// # Errors
     /// When anything does not start.
     pub async fn start(partitions: u32, ingesters: usize, block_age: Duration) -> anyhow::Result<Self> {
-        Self::start_quick(KafkaBroker::start(), partitions, ingesters, block_age).await
+        Self::start_quick(KafkaBroker::start(), None, partitions, ingesters, block_age).await
     }
 
-    /// Does the same on a broker that gives each stage only its documented rights.
+    /// Does the same on a broker that gives each stage only its documented rights. The processes run `binary`, or the
+    /// one under test.
     ///
     /// # Errors
     /// When anything does not start.
     pub async fn start_with_acls(
+        binary: Option<&Path>,
         partitions: u32,
         ingesters: usize,
         block_age: Duration,
     ) -> anyhow::Result<Self> {
-        Self::start_quick(KafkaBroker::start_with_acls(), partitions, ingesters, block_age).await
+        Self::start_quick(KafkaBroker::start_with_acls(), binary, partitions, ingesters, block_age).await
     }
 
     async fn start_quick(
         kafka: impl Future<Output = anyhow::Result<KafkaBroker>>,
+        binary: Option<&Path>,
         partitions: u32,
         ingesters: usize,
         block_age: Duration,
@@ -68,7 +72,7 @@ impl Cluster {
         let session = format!("{}s", SESSION_TIMEOUT.as_secs());
         let block_age = format!("{}ms", block_age.as_millis());
         let settings = [(settings::KAFKA_SESSION_TIMEOUT, &*session), (settings::BLOCK_AGE_MAX, &*block_age)];
-        Box::pin(Self::start_on(kafka, partitions, ingesters, &settings)).await
+        Box::pin(Self::start_on(kafka, binary, partitions, ingesters, &settings)).await
     }
 
     /// Does the same with these settings for all processes, and defaults otherwise.
@@ -80,11 +84,12 @@ impl Cluster {
         ingesters: usize,
         settings: &[(&str, &str)],
     ) -> anyhow::Result<Self> {
-        Box::pin(Self::start_on(KafkaBroker::start(), partitions, ingesters, settings)).await
+        Box::pin(Self::start_on(KafkaBroker::start(), None, partitions, ingesters, settings)).await
     }
 
     async fn start_on(
         kafka: impl Future<Output = anyhow::Result<KafkaBroker>>,
+        binary: Option<&Path>,
         partitions: u32,
         ingesters: usize,
         settings: &[(&str, &str)],
@@ -92,7 +97,8 @@ impl Cluster {
         let (kafka, s3) = futures::try_join!(kafka, S3Server::start())?;
         let settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let settings: Vec<_> = settings.collect();
-        let options = |name: &str, stage| options(name, stage, &kafka, &s3, partitions, &settings);
+        let options =
+            |name: &str, stage| options(name, stage, &kafka, &s3, partitions, &settings).binary(binary);
         // The first process makes the topics; the others then find them.
         let distributor = Vivace::start(options("distributor", Stage::Distributor)).await?;
         let launched = ingesters;

@@ -38,7 +38,7 @@ mod vivace;
 mod zones;
 
 pub use acknowledged::{Acknowledged, SpanKey};
-pub use blocks::{live_versions, stored_spans};
+pub use blocks::stored_spans;
 pub use bounded::{bounded, eventually};
 pub use canonical::{Canonical, canonical};
 pub use canonical_json::canonical_from_json;

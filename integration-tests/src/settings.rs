@@ -93,7 +93,7 @@ pub(crate) const PARTITIONS: &str = "VIVACE_TOPICS_PARTITIONS";
 /// Replicas of each partition.
 pub(crate) const REPLICATION: &str = "VIVACE_TOPICS_REPLICATION";
 
-/// The zone of a process. Releases before 0.5 refuse it.
+/// The zone of a process.
 pub(crate) const RACK: &str = "VIVACE_KAFKA_RACK";
 
 /// The memory of a process.

@@ -201,14 +201,8 @@ impl Vivace {
         }
         command.env("RUST_BACKTRACE", "1");
         command.envs(settings::base(self.options.stage, &self.ports, self.folder.path()));
-        // An earlier release may not know these settings.
-        if self.options.binary.is_none() {
-            command.envs(settings::without_standard_ports());
-        }
+        command.envs(settings::without_standard_ports());
         command.envs(&self.options.settings);
-        if self.options.settings.contains_key(settings::RACK) && !knows(&binary, settings::RACK)? {
-            command.env_remove(settings::RACK);
-        }
         Ok(command)
     }
 
@@ -358,11 +352,6 @@ impl Vivace {
         ensure!(folder.is_dir(), "no {}; there is {:?}", folder.display(), entries(self.folder.path()));
         Ok(Arc::new(LocalFileSystem::new_with_prefix(folder)?))
     }
-}
-
-/// Whether a binary has a setting.
-fn knows(binary: &Path, setting: &str) -> anyhow::Result<bool> {
-    Ok(Command::new(binary).arg("config").env_clear().env(setting, "1").output()?.status.success())
 }
 
 fn entries(folder: &Path) -> Vec<PathBuf> {

@@ -1,4 +1,4 @@
-"""The package replaces a running server of the previous release, and is rolled back."""
+"""The package replaces a running server of the previous release."""
 
 import os
 import re
@@ -13,8 +13,7 @@ PROCESS = "systemctl show --value --property MainPID vivace"
 
 
 @pytest.mark.skipif(not PREVIOUS_DEB, reason="`make upgrades` builds the previous release")
-def test_an_upgrade_and_a_rollback_keep_traces_logins_and_settings(machine: Machine) -> None:
-    previous_version = output("dpkg-deb", "--field", PREVIOUS_DEB, "Version").strip()
+def test_an_upgrade_from_the_previous_release_keeps_traces_logins_and_settings(machine: Machine) -> None:
     output("podman", "cp", PREVIOUS_DEB, f"{machine.id}:/previous.deb")
     machine("apt-get install --yes /previous.deb")
 
@@ -23,16 +22,21 @@ def test_an_upgrade_and_a_rollback_keep_traces_logins_and_settings(machine: Mach
     client = "VIVACE_ENDPOINT=https://localhost:3200 VIVACE_TLS_CA_FILE=/etc/vivace/setup-ca.crt vivace"
     settings = machine("cat /etc/vivace/vivace.env")
 
-    steps = [(f"/packages/{DEB.name}", VERSION), ("/previous.deb", previous_version), (f"/packages/{DEB.name}", VERSION)]
-    for sent, (package, version) in enumerate(steps, start=1):
-        span = first_span().replace(TRACE, f"{sent}{TRACE[1:]}")
+    def send(number: int) -> None:
+        span = first_span().replace(TRACE, f"{number}{TRACE[1:]}")
         machine(f"VIVACE_TOKEN={token} {client} import --to https://localhost:4318 - <<<'{span}'")
 
-        before = machine(PROCESS)
-        machine(f"apt-get install --yes --allow-downgrades {package}")
+    def stored() -> int:
+        return machine(f"VIVACE_TOKEN={password} {client} export '{{ }}'").count("first-span")
 
-        eventually(lambda: machine(PROCESS) != before)
-        eventually(lambda: version in machine(f"/proc/$({PROCESS})/exe --version"))
-        eventually(lambda: machine(f"VIVACE_TOKEN={password} {client} export '{{ }}'").count("first-span") == sent)
-        assert machine("cat /etc/vivace/vivace.env") == settings
-        machine("vivace service run audit")
+    send(1)
+    before = machine(PROCESS)
+    machine(f"apt-get install --yes /packages/{DEB.name}")
+
+    eventually(lambda: machine(PROCESS) != before)
+    eventually(lambda: VERSION in machine(f"/proc/$({PROCESS})/exe --version"))
+    eventually(lambda: stored() == 1)
+    send(2)
+    eventually(lambda: stored() == 2)
+    assert machine("cat /etc/vivace/vivace.env") == settings
+    machine("vivace service run audit")

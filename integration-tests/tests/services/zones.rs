@@ -90,10 +90,7 @@ async fn cell(
     };
     eventually(RECOVERY_LIMIT, has_begun).await?;
 
-    // The previous release counts a span twice if it is resent across a restart.
-    let most =
-        if matches!(fault, Fault::Upgrade) { Acknowledged::attempted } else { Acknowledged::sent_count };
-    let watch = Watch::start(zones, noted, most);
+    let watch = Watch::start(zones, noted);
     let note = fault.inject(zones, noted).await?.unwrap_or_default();
     let recovery = tokio::time::Instant::now();
     for zone in &mut zones.zones {
@@ -113,7 +110,11 @@ async fn cell(
 
     // While requests are on their way, a few spans too many do not show.
     let count = zones.zones[0].frontend.client().count(watch::COUNT, SHOP_SECONDS).await?;
-    ensure!(count <= most(noted) as u64, "{count} spans counted where {} were sent", most(noted));
+    ensure!(
+        count <= noted.sent_count() as u64,
+        "{count} spans counted where {} were sent",
+        noted.sent_count()
+    );
 
     let name = fault.name();
     let wait = other_wait.as_secs_f64();

@@ -1,6 +1,5 @@
 //! What goes wrong in the last zone, or between it and the others.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -38,7 +37,7 @@ pub(super) enum Fault {
     SlowFollower,
     /// All ingesters are killed, and have to catch up while the load goes on.
     CatchingUp,
-    /// Each process is replaced by the previous release, and then by this one. Without that, it is only restarted.
+    /// Each process is restarted in turn, as in a rolling update.
     Upgrade,
 }
 
@@ -189,17 +188,11 @@ async fn lose(zones: &mut Zones) -> anyhow::Result<()> {
 }
 
 async fn roll(zones: &mut Zones) -> anyhow::Result<()> {
-    let previous = std::env::var_os("VIVACE_PREVIOUS_BINARY").map(PathBuf::from);
-    eprintln!("zones: the previous version is {previous:?}");
-
-    for binary in [previous.as_deref(), None] {
-        for zone in &mut zones.zones {
-            for stage in zone.stages() {
-                stage.sigterm().await?;
-                stage.reconfigure(|options| options.binary(binary));
-                stage.spawn()?;
-                stage.wait_ready().await?;
-            }
+    for zone in &mut zones.zones {
+        for stage in zone.stages() {
+            stage.sigterm().await?;
+            stage.spawn()?;
+            stage.wait_ready().await?;
         }
     }
     Ok(())

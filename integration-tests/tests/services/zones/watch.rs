@@ -27,8 +27,6 @@ pub(super) struct Watch {
     stop: CancellationToken,
 }
 
-type Most = fn(&Acknowledged) -> usize;
-
 /// What the questions have met.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
@@ -42,12 +40,11 @@ pub(super) struct Seen {
 }
 
 impl Watch {
-    /// `most` tells how many spans an answer may count.
-    pub(super) fn start(zones: &Zones, noted: &Arc<Acknowledged>, most: Most) -> Self {
+    pub(super) fn start(zones: &Zones, noted: &Arc<Acknowledged>) -> Self {
         let mut tasks = JoinSet::new();
         let stop = CancellationToken::new();
         for (number, zone) in zones.zones.iter().enumerate() {
-            tasks.spawn(watch(number, zone.frontend.client(), Arc::clone(noted), most, stop.clone()));
+            tasks.spawn(watch(number, zone.frontend.client(), Arc::clone(noted), stop.clone()));
         }
         Self { tasks, stop }
     }
@@ -72,7 +69,6 @@ async fn watch(
     zone: usize,
     client: Client,
     noted: Arc<Acknowledged>,
-    most: Most,
     stop: CancellationToken,
 ) -> anyhow::Result<Seen> {
     let mut seen = Seen::default();
@@ -81,7 +77,7 @@ async fn watch(
     let mut asked = 0;
     let timed = async |number| {
         let began = Instant::now();
-        (ask(&client, &noted, most, number).await, began.elapsed())
+        (ask(&client, &noted, number).await, began.elapsed())
     };
 
     loop {
@@ -108,11 +104,11 @@ async fn watch(
 }
 
 /// Whether there was an answer. A wrong one is an error.
-async fn ask(client: &Client, noted: &Acknowledged, most: Most, number: u64) -> anyhow::Result<bool> {
+async fn ask(client: &Client, noted: &Acknowledged, number: u64) -> anyhow::Result<bool> {
     if number.is_multiple_of(COUNT_ONE_IN) {
         let least = noted.span_count() as u64;
         let Ok(count) = client.count(COUNT, SHOP_SECONDS).await else { return Ok(false) };
-        let most = most(noted) as u64;
+        let most = noted.sent_count() as u64;
         ensure!(
             (least..=most).contains(&count),
             "{count} spans counted where {least} were acknowledged and {most} sent"
