@@ -13,7 +13,6 @@ from pathlib import Path
 import yaml
 
 import credentials
-import previous
 import stores
 from chart import BEHIND_A_PROXY, CHART, ROOT
 from cluster import services
@@ -25,7 +24,6 @@ HERE = ROOT / "k8s/tests"
 PROMETHEUS = """touch /tmp/empty
 exec "$TOOLS/prometheus/usr/bin/prometheus" --config.file=/tmp/empty --storage.tsdb.path=/tmp/data \\
     --web.enable-remote-write-receiver"""
-KMS_BY_SETTINGS = {"config": {"AWS_SERVER_SIDE_ENCRYPTION": "aws:kms", "AWS_SSE_KMS_KEY_ID": services.KMS_KEY}}
 
 
 @dataclass
@@ -37,34 +35,23 @@ class Installation:
     store: stores.Store
     # Other addresses than those of the file.
     addresses: Values = field(default_factory=dict)
-    # How the previous chart had to be told what the chart now has values for, or does by itself.
-    earlier: Values = field(default_factory=dict)
     # What clients need.
     headers: dict[str, str] = field(default_factory=dict)
     tls: ssl.SSLContext | None = None
     # Where to put the chart that has Vivace as its subchart `tempo`, if there is one.
     parent: Path | None = None
 
-    def current(self) -> tuple[Values, Path]:
-        """Values and chart."""
-        return self._packed(self._values(), CHART)
-
-    def before(self) -> tuple[Values, Path]:
-        """The same for the previous chart."""
-        return self._packed(merged(previous.known_part(self._values()), self.earlier), previous.ARCHIVE)
-
-    def _values(self) -> Values:
+    def values_and_chart(self) -> tuple[Values, Path]:
+        """What Helm gets."""
         quick = {"probe": {"duration": "3s"}, "ingester": {"config": {"VIVACE_INGESTER_BLOCK_AGE_MAX": "5s"}}}
         kafka = {"kafka": {"brokers": services.KAFKA}}
-        return merged(self.file, self.release.own_topics(), quick, kafka, self.store.values, self.addresses)
-
-    def _packed(self, values: Values, chart: Path) -> tuple[Values, Path]:
+        values = merged(self.file, self.release.own_topics(), quick, kafka, self.store.values, self.addresses)
         if self.parent is None:
-            return values, chart
+            return values, CHART
+
         # What `helm dependency build` does.
-        folder = shutil.copytree(HERE / "values/parent", self.parent / chart.name)
-        (folder / "charts").mkdir()
-        (shutil.copytree if chart.is_dir() else shutil.copy)(chart, folder / "charts" / chart.name)
+        folder = shutil.copytree(HERE / "values/parent", self.parent / CHART.name)
+        shutil.copytree(CHART, folder / "charts" / CHART.name)
         return {"tempo": values}, folder
 
 
@@ -89,12 +76,11 @@ def _prometheus(release: Release) -> Values:
 
 def s3_kms(release: Release, authority: Authority, _: Path) -> Installation:
     store, kafka = stores.amazon(release, authority), _secure_kafka(release, authority)
-    return Installation(release, _file("s3-kms.yaml"), store, kafka, KMS_BY_SETTINGS)
+    return Installation(release, _file("s3-kms.yaml"), store, kafka)
 
 
 def gcs_workload_identity(release: Release, *_: object) -> Installation:
-    earlier = {"config": {"VIVACE_DISTRIBUTOR_SHUTDOWN_GRACE": "15s"}}
-    return Installation(release, _file("gcs-workload-identity.yaml"), stores.google(release), earlier=earlier)
+    return Installation(release, _file("gcs-workload-identity.yaml"), stores.google(release))
 
 
 def azure(release: Release, *_: object) -> Installation:
@@ -116,22 +102,19 @@ def tenants_tls(release: Release, _: Authority, folder: Path) -> Installation:
         release.set_secret(name, data)
     headers = {"Authorization": f"Bearer {secrets['vivace-access']['shop-token']}"}
     tls = ssl.create_default_context(cadata=secrets["vivace-tls"]["ca.crt"])
-    file, earlier = _file("tenants-tls.yaml"), _file("tenants-tls-previous.yaml")
-    return Installation(release, file, stores.minio(release), {}, earlier, headers, tls)
+    return Installation(release, _file("tenants-tls.yaml"), stores.minio(release), headers=headers, tls=tls)
 
 
 def tempo_1(release: Release, *_: object) -> Installation:
     release.set_secret("tempo-bucket", dict(zip(("access-key", "secret-key"), services.S3_KEYS.values())))
-    file, earlier = _migrated("old-values-1.yaml"), {"config": {"VIVACE_ACCESS_TENANT_HEADER_TRUSTED": True}}
-    # It added its own limit of 500m to the request.
-    earlier["ingester"] = {"resources": {"limits": {"cpu": 1}}}
-    return Installation(release, file, stores.minio(release), {}, earlier, {"X-Scope-OrgID": "shop"})
+    file = _migrated("old-values-1.yaml")
+    return Installation(release, file, stores.minio(release), headers={"X-Scope-OrgID": "shop"})
 
 
 def tempo_2(release: Release, authority: Authority, _: Path) -> Installation:
     release.set_secret("mimir-writer", {"password": "mimir-secret"})
     store = stores.amazon(release, authority)
-    return Installation(release, _migrated("old-values-2.yaml"), store, earlier=KMS_BY_SETTINGS)
+    return Installation(release, _migrated("old-values-2.yaml"), store)
 
 
 Prepare = Callable[[Release, Authority, Path], Installation]

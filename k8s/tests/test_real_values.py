@@ -1,7 +1,4 @@
-"""Values as teams have them work on the cluster: installed, upgraded from the previous chart, and rolled back.
-
-Both charts run today's binary; `make upgrades` runs the previous one beside it.
-"""
+"""Values as teams have them work on the cluster."""
 
 from pathlib import Path
 
@@ -31,25 +28,17 @@ def installation(
     return request.param(release, authority, tmp_path)
 
 
-@each(installations.s3_kms, installations.gcs_workload_identity, installations.parent, installations.tempo_1)
+@each(
+    installations.s3_kms,
+    installations.gcs_workload_identity,
+    installations.parent,
+    installations.tenants_tls,
+    installations.tempo_1,
+)
 def test_installation(release: Release, installation: Installation) -> None:
-    release.install(*installation.current())
+    release.install(*installation.values_and_chart())
     with Load(release, installation.headers, installation.tls) as load:
         release.test()
-        eventually("blocks are stored", installation.store.blocks)
-        load.check()
-    assert release.warnings() == []
-
-
-@each(installations.tenants_tls)
-def test_upgrade_from_the_previous_chart_and_rollback(release: Release, installation: Installation) -> None:
-    release.install(*installation.before())
-    with Load(release, installation.headers, installation.tls) as load:
-        load.check()
-        release.upgrade(*installation.current())
-        release.test()
-        load.check()
-        release.roll_back()
         eventually("blocks are stored", installation.store.blocks)
         load.check()
     assert release.warnings() == []

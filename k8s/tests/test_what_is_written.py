@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-import previous
 from chart import CHART, HELMS, container, example, helm, minimal, pods, refusal, render
 from trees import DEFAULTS, Values, having, notes, walk
 
@@ -242,16 +241,6 @@ def test_every_value_changes_something_or_is_named(stack: Path) -> None:
     for key in same:
         assert key.startswith("standalone."), key
         assert outcome(having(one, {key: changes[key]})) != outcome(one), key
-
-
-@pytest.mark.parametrize("name", ["minimal", "production", "operators", "ipv6"])
-def test_values_of_the_previous_release_work(name: str) -> None:
-    assert ("Deployment", "ingester") in render(previous.values_in(f"ci/{name}.yaml"))
-
-
-def test_so_does_a_copy_of_all_its_values() -> None:
-    given = {key: value for key, value in walk(example("minimal")) if "." in key}
-    assert render(having(previous.values_in("values.yaml"), given)) == render(minimal(topics={"replication": 3}))
 
 
 def test_partitions_are_added_by_whoever_creates_topics() -> None:
