@@ -11,7 +11,9 @@ use vivace_model::UnixNanos;
 use vivace_model::time_units::DAY;
 use vivace_traceql_evaluation::{Grid, default_step};
 use vivace_traceql_results::LocalDays;
-use vivace_traceql_syntax::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS, Unit};
+use vivace_traceql_syntax::ast::{
+    BinaryOp, Body, MetricsExpr, MetricsFunction, Query, SAMPLE_HINTS, Unit, Visit,
+};
 
 use super::api::{Api, Parameters, UnknownRoute};
 use super::chart::{self, Estimated, Series};
@@ -199,20 +201,17 @@ pub(super) async fn show_plan(api: &Api, asked: &MetricsQuery<'_>, terminal: Ter
 fn exactness(query: &Query, response: &RangeResponse, terminal: Terminal) -> String {
     let mut out = String::new();
     let is_drawn = !response.series.is_empty() && response.details.message.is_empty();
-    if is_drawn && matches!(&query.body, Body::Metrics(series) if has_quantiles(series)) {
+    if is_drawn && has_quantiles(query) {
         let exact = if query.wants_tempo_quantiles() { "as rough as Tempo's" } else { "within 2 %" };
         out = terminal.note(&format!("quantiles are {exact}"));
     }
     out
 }
 
-fn has_quantiles(series: &MetricsExpr) -> bool {
-    match series {
-        MetricsExpr::Pipeline { function, .. } => matches!(function, MetricsFunction::QuantileOverTime(..)),
-        MetricsExpr::Stage { input, .. } => has_quantiles(input),
-        MetricsExpr::Number(_) => false,
-        MetricsExpr::Binary { left, right, .. } => has_quantiles(left) || has_quantiles(right),
-    }
+fn has_quantiles(query: &Query) -> bool {
+    query
+        .metrics_pipelines()
+        .any(|(_, function, _)| matches!(function, MetricsFunction::QuantileOverTime(..)))
 }
 
 /// The line that says why a response is not complete; empty if it is.

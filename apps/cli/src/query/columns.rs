@@ -10,7 +10,8 @@ use vivace_api::resolve::Grouping;
 use vivace_api::table::Table;
 use vivace_keyword_parser::{KnownNames, Typed, Words};
 use vivace_model::UnixNanos;
-use vivace_traceql_syntax::ast::Intrinsic;
+use vivace_traceql_syntax::ast::{Intrinsic, Visit};
+use vivace_traceql_syntax::parse;
 
 use super::text_table::draw;
 use crate::api::{Api, Parameters};
@@ -232,7 +233,7 @@ async fn fetch(
     });
     // A list shows its health checks, and a query that mentions them has made its own choice.
     let counts_health_checks =
-        rows == "groups" && !table.rows.is_empty() && !query.traceql.contains(Intrinsic::HealthCheck.name());
+        rows == "groups" && !table.rows.is_empty() && !names_health_checks(&query.traceql);
     let health_checks = counts_health_checks
         .then(|| format!("the numbers include health checks: {HOW_TO_HIDE_HEALTH_CHECKS}"));
 
@@ -249,4 +250,10 @@ async fn fetch(
     // A terminal would act on the control characters of a span.
     let is_shown = terminal.columns.is_some();
     Ok(if is_shown { csv.lines().map(|line| printable(line).into_owned() + "\n").collect() } else { csv })
+}
+
+fn names_health_checks(traceql: &str) -> bool {
+    parse(traceql).is_ok_and(|query| {
+        query.attributes().any(|attribute| attribute.role() == Some(Intrinsic::HealthCheck))
+    })
 }

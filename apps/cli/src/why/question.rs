@@ -9,7 +9,7 @@ use vivace_api::explain::{Baseline, Explanation};
 use vivace_input::{ResourceScope, SimpleSearch};
 use vivace_keyword_parser::{KnownNames, TimeRange, Words};
 use vivace_model::{UnixNanos, go_duration};
-use vivace_traceql_syntax::ast::{Body, FieldExpr, MetricsExpr, Pipeline, Query};
+use vivace_traceql_syntax::ast::{FieldExpr, Pipeline, Visit};
 
 use crate::api::{Api, Parameters};
 use crate::changes::{self, Subject};
@@ -157,7 +157,7 @@ impl WhyOptions {
         let query = |meaning: &Meaning| narrowed(&meaning.query, &common);
 
         ensure!(
-            !self.fail_if_worse || self.has_baseline() || !meaning.query.contains("service.version"),
+            !self.fail_if_worse || self.has_baseline() || !names_version(&meaning.query),
             "--fail-if-worse would compare this version with itself: add --baseline version:OLD"
         );
 
@@ -188,28 +188,19 @@ impl WhyOptions {
 
 /// Any TraceQL for those of its spans that also meet the conditions. Its hints mean nothing to an explanation.
 fn narrowed(query: &str, conditions: &[FieldExpr]) -> Result<String> {
-    let mut body = vivace_traceql_syntax::parse(query)?.body;
-    match &mut body {
-        Body::Spans(spans) => narrow_spans(spans, conditions),
-        Body::Metrics(series) => narrow_series(series, conditions),
+    let mut query = vivace_traceql_syntax::parse(query)?;
+    query.hints.clear();
+    for spans in query.pipelines_mut() {
+        *spans = conditions.iter().cloned().fold(spans.clone(), Pipeline::and);
     }
-    Ok(Query { body, hints: Vec::new() }.to_string())
+    Ok(query.to_string())
 }
 
-fn narrow_series(series: &mut MetricsExpr, conditions: &[FieldExpr]) {
-    match series {
-        MetricsExpr::Pipeline { spans, .. } => narrow_spans(spans, conditions),
-        MetricsExpr::Stage { input, .. } => narrow_series(input, conditions),
-        MetricsExpr::Number(_) => {}
-        MetricsExpr::Binary { left, right, .. } => {
-            narrow_series(left, conditions);
-            narrow_series(right, conditions);
-        }
-    }
-}
-
-fn narrow_spans(spans: &mut Pipeline, conditions: &[FieldExpr]) {
-    *spans = conditions.iter().cloned().fold(spans.clone(), Pipeline::and);
+/// An invalid query names nothing.
+fn names_version(query: &str) -> bool {
+    vivace_traceql_syntax::parse(query).is_ok_and(|query| {
+        query.attributes().any(|attribute| attribute.own().answer_key() == "service.version")
+    })
 }
 
 /// Whether an argument has several words or a namespace, or a word that means something without the names in the data.

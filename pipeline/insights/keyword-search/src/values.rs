@@ -12,10 +12,9 @@ use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::Label;
 use vivace_proto::internal::label_value::Value;
 use vivace_query::QueryError;
-use vivace_suggestions::conditions::attributes_of;
 use vivace_summaries::Scope;
 use vivace_traceql_syntax::ast::{
-    Attribute, Field, FieldExpr, Literal, Pipeline, Relative, SpansetOp, Target,
+    Attribute, Field, FieldExpr, Literal, Pipeline, Relative, SpansetOp, Target, Visit,
 };
 
 use super::newest::newest_spans;
@@ -181,7 +180,7 @@ impl ValueSearch {
         }
 
         let mut without_own = of_root.clone();
-        for attribute in of_root.iter_mut().flat_map(attributes_of) {
+        for attribute in of_root.iter().flat_map(Visit::attributes) {
             if attribute.of == Relative::Root && !matches!(attribute.target, Target::Intrinsic(_)) {
                 without_own.push(attribute.own().is_absent());
             }
@@ -208,7 +207,7 @@ impl ValueSearch {
     /// The same conditions, which ask the root for values that were found, for ids, and for the keys in `text`.
     fn of_root(&self, conditions: &[FieldExpr], text: &str) -> Vec<FieldExpr> {
         let mut conditions = conditions.to_vec();
-        for attribute in conditions.iter_mut().flat_map(attributes_of) {
+        for attribute in conditions.iter_mut().flat_map(Visit::attributes_mut) {
             let key = attribute.answer_key();
             let is_of_span = attribute.is_own()
                 && matches!(attribute.target, Target::Scoped(AttributeScope::Span, _) | Target::Unscoped(_));
@@ -225,10 +224,7 @@ fn with_any_value(conditions: &[FieldExpr], moved: &[FieldExpr]) -> Vec<FieldExp
     let mut relaxed = conditions.to_vec();
     for (condition, moved) in relaxed.iter_mut().zip(moved) {
         if *condition != *moved {
-            let mut has_key = Vec::new();
-            for attribute in attributes_of(condition) {
-                has_key.push(attribute.is_present());
-            }
+            let has_key: Vec<_> = condition.attributes().map(Field::is_present).collect();
             *condition = FieldExpr::any(has_key);
         }
     }

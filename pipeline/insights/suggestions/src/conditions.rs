@@ -3,7 +3,7 @@
 
 use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
-    ScalarExpr, SpansetExpr, SpansetOp, Stage,
+    SpansetExpr, SpansetOp, Stage, Visit,
 };
 use vivace_traceql_syntax::parse;
 
@@ -44,42 +44,9 @@ pub(super) fn parse_filter(text: &str) -> Option<FieldExpr> {
     pipeline.as_filter().cloned()
 }
 
-/// The functions of a query over spans: its [`MetricsExpr::Pipeline`]s.
-pub(super) fn functions(query: &mut Query) -> Vec<&mut MetricsExpr> {
-    match &mut query.body {
-        Body::Spans(_) => Vec::new(),
-        Body::Metrics(series) => functions_of(series),
-    }
-}
-
-fn functions_of(series: &mut MetricsExpr) -> Vec<&mut MetricsExpr> {
-    match series {
-        MetricsExpr::Pipeline { .. } => vec![series],
-        MetricsExpr::Stage { input, .. } => functions_of(input),
-        MetricsExpr::Number(_) => Vec::new(),
-        MetricsExpr::Binary { left, right, .. } => concat(functions_of(left), functions_of(right)),
-    }
-}
-
-/// The pipelines that select the spans of a query.
-pub(super) fn pipelines(query: &mut Query) -> Vec<&mut Pipeline> {
-    let series = match &mut query.body {
-        Body::Spans(pipeline) => return vec![pipeline],
-        Body::Metrics(series) => series,
-    };
-
-    let mut pipelines = Vec::new();
-    for function in functions_of(series) {
-        if let MetricsExpr::Pipeline { spans, .. } = function {
-            pipelines.push(spans);
-        }
-    }
-    pipelines
-}
-
 /// The filters that spans must match for the query to find any.
 pub(super) fn filters(query: &mut Query) -> Vec<&mut FieldExpr> {
-    pipelines(query).into_iter().flat_map(filters_of_pipeline).collect()
+    query.pipelines_mut().into_iter().flat_map(filters_of_pipeline).collect()
 }
 
 fn filters_of_pipeline(pipeline: &mut Pipeline) -> Vec<&mut FieldExpr> {
@@ -131,74 +98,6 @@ pub fn comparisons_of(expr: &mut FieldExpr) -> Vec<&mut FieldExpr> {
         }
         FieldExpr::Not(operand) => comparisons_of(operand),
         _ => vec![expr],
-    }
-}
-
-/// The attribute whose values a function measures.
-pub(super) const fn measured(function: &mut MetricsFunction) -> Option<&mut Attribute> {
-    match function {
-        MetricsFunction::MinOverTime(attribute)
-        | MetricsFunction::MaxOverTime(attribute)
-        | MetricsFunction::AvgOverTime(attribute)
-        | MetricsFunction::SumOverTime(attribute)
-        | MetricsFunction::HistogramOverTime(attribute)
-        | MetricsFunction::QuantileOverTime(attribute, _) => Some(attribute),
-        _ => None,
-    }
-}
-
-/// The attributes that an expression reads.
-pub fn attributes_of(expr: &mut FieldExpr) -> Vec<&mut Attribute> {
-    match expr {
-        FieldExpr::Literal(_) => Vec::new(),
-        FieldExpr::Attribute(attribute) => vec![attribute],
-        FieldExpr::Not(operand) | FieldExpr::Negate(operand) => attributes_of(operand),
-        FieldExpr::Binary { left, right, .. } => concat(attributes_of(left), attributes_of(right)),
-    }
-}
-
-/// The attributes that a query filters by, groups by, selects or measures.
-pub(super) fn attributes(query: &mut Query) -> Vec<&mut Attribute> {
-    match &mut query.body {
-        Body::Spans(pipeline) => attributes_of_pipeline(pipeline),
-        Body::Metrics(series) => functions_of(series).into_iter().flat_map(attributes_of_function).collect(),
-    }
-}
-
-fn attributes_of_function(series: &mut MetricsExpr) -> Vec<&mut Attribute> {
-    let MetricsExpr::Pipeline { spans, function, by } = series else { return Vec::new() };
-
-    let mut attributes = attributes_of_pipeline(spans);
-    match function {
-        MetricsFunction::Compare { selection, .. } => attributes.extend(attributes_of(selection)),
-        other => attributes.extend(measured(other)),
-    }
-    attributes.extend(by);
-    attributes
-}
-
-fn attributes_of_pipeline(pipeline: &mut Pipeline) -> Vec<&mut Attribute> {
-    pipeline.stages.iter_mut().flat_map(attributes_of_stage).collect()
-}
-
-fn attributes_of_stage(stage: &mut Stage) -> Vec<&mut Attribute> {
-    match stage {
-        Stage::Spansets(spansets) => attributes_of_spansets(spansets),
-        Stage::By(expr) | Stage::ScalarFilter { left: ScalarExpr::Aggregate(_, Some(expr)), .. } => {
-            attributes_of(expr)
-        }
-        Stage::Select(selected) => selected.iter_mut().collect(),
-        _ => Vec::new(),
-    }
-}
-
-fn attributes_of_spansets(spansets: &mut SpansetExpr) -> Vec<&mut Attribute> {
-    match spansets {
-        SpansetExpr::Filter(filter) => attributes_of(filter),
-        SpansetExpr::Binary { left, right, .. } => {
-            concat(attributes_of_spansets(left), attributes_of_spansets(right))
-        }
-        SpansetExpr::Pipeline(pipeline) => attributes_of_pipeline(pipeline),
     }
 }
 

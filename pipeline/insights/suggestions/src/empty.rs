@@ -7,10 +7,10 @@ use vivace_keyword_parser::with_wildcards;
 use vivace_model::UnixNanos;
 use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, Pipeline, Relation, SecondStage,
-    SpansetExpr, SpansetOp, Stage,
+    SpansetExpr, SpansetOp, Stage, Visit,
 };
 
-use super::conditions::{ALWAYS, Condition, filters, functions, measured, pipelines};
+use super::conditions::{ALWAYS, Condition, filters};
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
 use super::misspellings::{check_name, check_value, correct_names, names_if_unknown};
@@ -306,7 +306,7 @@ async fn replace_if_found(
     let new = Stage::Spansets(new);
 
     let mut first_stages =
-        pipelines(&mut findings.meant).into_iter().filter_map(|pipeline| pipeline.stages.first_mut());
+        findings.meant.pipelines_mut().into_iter().filter_map(|pipeline| pipeline.stages.first_mut());
     let Some(stage) = first_stages.find(|stage| **stage == old) else { return false };
 
     let is_found = lookups.finds(Pipeline { stages: vec![new.clone()] }).await == Some(true);
@@ -318,11 +318,11 @@ async fn replace_if_found(
 
 /// Functions of an attribute that no span has as a number.
 async fn check_functions(lookups: &mut Lookups<'_>, findings: &mut Findings) {
-    let mut original = findings.original();
-    for series in functions(&mut original) {
-        let MetricsExpr::Pipeline { function, .. } = series else { continue };
+    let original = findings.original();
+    let pipelines: Vec<_> = original.metrics_pipelines().collect();
+    for (_, function, _) in pipelines {
         let name = function.name();
-        let Some(attribute) = measured(function) else { continue };
+        let Some(attribute) = function.attribute() else { continue };
 
         if lookups.values(attribute).await.is_some_and(|values| values.are_strings()) {
             findings.report(Reason::MeasuresString { attribute: attribute.clone(), function: name });
@@ -364,6 +364,6 @@ async fn check_other_times(lookups: &mut Lookups<'_>, findings: &mut Findings) -
 /// The first pipeline of the query as it was sent.
 fn first_pipeline(findings: &Findings) -> Option<Pipeline> {
     let mut original = findings.original();
-    let first = pipelines(&mut original).into_iter().next()?;
+    let first = original.pipelines_mut().into_iter().next()?;
     Some(first.clone())
 }

@@ -6,10 +6,10 @@ use vivace_keyword_parser::read_constant;
 use vivace_query::SAMPLE_HINTS;
 use vivace_traceql_results::Series;
 use vivace_traceql_syntax::ast::{
-    Attribute, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target,
+    Attribute, Field, FieldExpr, Intrinsic, Literal, Query, ScalarExpr, Stage, Target, Visit,
 };
 
-use super::conditions::{Condition, comparisons, functions, pipelines};
+use super::conditions::{Condition, comparisons};
 use super::findings::{Finding, Findings};
 use super::lookups::{Lookups, computed};
 use super::misspellings::correct_names;
@@ -76,7 +76,7 @@ async fn check_condition(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<
 
 /// Gives a unit to those such as `avg(duration) > 1`, and returns the reasons.
 fn correct_aggregates(query: &mut Query) -> Vec<Reason> {
-    let stages = pipelines(query).into_iter().flat_map(|pipeline| &mut pipeline.stages);
+    let stages = query.pipelines_mut().into_iter().flat_map(|pipeline| &mut pipeline.stages);
     stages.filter_map(correct_aggregate).collect()
 }
 
@@ -110,10 +110,11 @@ fn with_likely_unit(value: &Literal) -> Option<Literal> {
 
 /// Corrects names if no series has a value for an attribute of `by (…)`.
 pub(super) async fn check_groups(lookups: &mut Lookups<'_>, findings: &mut Findings, series: &[Series]) {
-    let has_empty_label = functions(&mut findings.meant).into_iter().any(|function| match function {
-        MetricsExpr::Pipeline { by, .. } => by.iter().any(|attribute| !has_label(series, attribute)),
-        _ => false,
-    });
+    let has_empty_label = findings
+        .meant
+        .metrics_pipelines()
+        .flat_map(|(_, _, by)| by)
+        .any(|attribute| !has_label(series, attribute));
 
     if has_empty_label {
         correct_names(lookups, findings).await;

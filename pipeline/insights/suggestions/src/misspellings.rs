@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_keyword_parser::KnownNames;
-use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, IntrinsicType, Target};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, IntrinsicType, Target, Visit};
 
-use super::conditions::{Condition, attributes, comparisons};
+use super::conditions::{Condition, comparisons};
 use super::findings::{Finding, Findings};
 use super::lookups::{Lookups, computed};
 use super::names::{is_known, is_service_name, key, with_key};
@@ -42,7 +42,7 @@ pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
 /// Reports each attribute that no span has, and replaces it by the one that was meant.
 pub(super) async fn correct_names(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     let mut query = findings.meant.clone();
-    for attribute in attributes(&mut query) {
+    for attribute in query.attributes_mut() {
         if is_spelled_both_ways(attribute, findings) {
             continue;
         }
@@ -64,8 +64,7 @@ pub(super) async fn correct_names(lookups: &mut Lookups<'_>, findings: &mut Find
 
 /// Whether it is the environment, and the query has both of its names. The queries of incidents do, on purpose.
 fn is_spelled_both_ways(attribute: &Attribute, findings: &Findings) -> bool {
-    let is_named =
-        |name: &str| attributes(&mut findings.meant.clone()).into_iter().any(|other| key(other) == name);
+    let is_named = |name: &str| findings.meant.attributes().any(|other| key(other) == name);
     ENVIRONMENT_KEYS.contains(&key(attribute)) && ENVIRONMENT_KEYS.into_iter().all(is_named)
 }
 

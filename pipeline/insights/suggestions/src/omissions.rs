@@ -5,10 +5,10 @@ use std::cmp::Ordering;
 
 use vivace_api::table::Table;
 use vivace_traceql_syntax::ast::{
-    Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, Pipeline, Target,
+    Attribute, BinaryOp, Body, Field, FieldExpr, Literal, Pipeline, Target, Visit,
 };
 
-use super::conditions::{Condition, comparisons_of, filters, functions, measured};
+use super::conditions::{Condition, comparisons_of, filters};
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
 use super::reasons::Reason;
@@ -26,11 +26,10 @@ pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
         }
     }
 
-    for series in functions(&mut original) {
-        let MetricsExpr::Pipeline { spans, function, by } = series else { continue };
-
+    let pipelines: Vec<_> = original.metrics_pipelines().collect();
+    for (spans, function, by) in pipelines {
         let name = function.name();
-        if let Some(attribute) = measured(function)
+        if let Some(attribute) = function.attribute()
             && has_strings(lookups, spans, attribute).await == Some(true)
         {
             findings.report(Reason::SkipsStrings { attribute: attribute.clone(), function: name });

@@ -2,9 +2,9 @@
 
 use vivace_api::OutsideScope;
 use vivace_input::ResourceScope;
-use vivace_traceql_syntax::ast::{BinaryOp, FieldExpr, Literal, Pipeline, Query};
+use vivace_traceql_syntax::ast::{BinaryOp, FieldExpr, Literal, Pipeline, Query, Visit};
 
-use super::conditions::{Condition, pipelines};
+use super::conditions::Condition;
 use super::lookups::Lookups;
 use super::names::is_service_name;
 use super::reasons::Reason;
@@ -15,7 +15,7 @@ pub(super) async fn explain(
     mut query: Query,
     scope: &ResourceScope,
 ) -> Option<OutsideScope> {
-    let spans = pipelines(&mut query).into_iter().next()?.clone();
+    let spans = query.pipelines_mut().into_iter().next()?.clone();
     if !lookups.finds(spans.clone()).await? || lookups.finds(scope.narrow(spans.clone())).await? {
         return None;
     }

@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use vivace_traceql_syntax::ast::{
-    Attribute, Body, Field, FieldExpr, Intrinsic, MetricsExpr, Pipeline, Query,
-};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline, Query, Visit};
 
 /// The attribute of today's semantic conventions, and the older one.
 pub const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
@@ -139,21 +137,8 @@ impl ResourceScope {
 
     /// The same for a search, or for each function of a metrics query.
     pub fn narrow_query(&self, query: &mut Query) {
-        match &mut query.body {
-            Body::Spans(spans) => *spans = self.narrow(spans.clone()),
-            Body::Metrics(series) => self.narrow_series(series),
-        }
-    }
-
-    fn narrow_series(&self, series: &mut MetricsExpr) {
-        match series {
-            MetricsExpr::Pipeline { spans, .. } => *spans = self.narrow(spans.clone()),
-            MetricsExpr::Stage { input, .. } => self.narrow_series(input),
-            MetricsExpr::Binary { left, right, .. } => {
-                self.narrow_series(left);
-                self.narrow_series(right);
-            }
-            MetricsExpr::Number(_) => {}
+        for spans in query.pipelines_mut() {
+            *spans = self.narrow(spans.clone());
         }
     }
 

@@ -15,8 +15,8 @@ use vivace_proto::internal::{Extrapolation, Label, PartialSeries, SeriesKind, la
 use vivace_traceql_evaluation::{CompiledQuery, EvalError, ScanPlan, Spans};
 use vivace_traceql_results::Collector;
 use vivace_traceql_syntax::ast::{
-    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction, Pipeline,
-    Query, SpansetExpr, Stage, Status, Target,
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction, Query,
+    Status, Target, Visit,
 };
 use vivace_traceql_syntax::parse;
 
@@ -65,7 +65,7 @@ impl RuleQuery {
         };
         let (function, measured) = measured(function)?;
         let (labels, by): (_, Vec<Attribute>) = labels(by)?.into_iter().unzip();
-        if spans.stages.iter().any(may_divide_by_zero) {
+        if spans.expressions().any(may_divide_by_zero) {
             return Err(
                 "a rule divides by constants alone, as attributes may be zero: multiply the other side \
                  of the comparison instead"
@@ -199,34 +199,11 @@ fn labels(by: Vec<Attribute>) -> Result<BTreeMap<String, Attribute>, String> {
     Ok(labels)
 }
 
-/// Whether the stage may divide by zero, which fails for all spans that are searched together.
-fn may_divide_by_zero(stage: &Stage) -> bool {
-    fn spansets(found: &SpansetExpr) -> bool {
-        match found {
-            SpansetExpr::Filter(filter) => field(filter),
-            SpansetExpr::Binary { left, right, .. } => spansets(left) || spansets(right),
-            SpansetExpr::Pipeline(inner) => {
-                let Pipeline { stages } = &**inner;
-                stages.iter().any(may_divide_by_zero)
-            }
-        }
+/// Whether it is a division that may be by zero, which fails for all spans that are searched together.
+fn may_divide_by_zero(expr: &FieldExpr) -> bool {
+    let FieldExpr::Binary { op: BinaryOp::Divide | BinaryOp::Modulo, right, .. } = expr else { return false };
+    match &**right {
+        FieldExpr::Literal(divisor) => matches!(divisor, Literal::Int(0) | Literal::Duration(0)),
+        _ => true,
     }
-    fn field(expr: &FieldExpr) -> bool {
-        match expr {
-            FieldExpr::Literal(_) | FieldExpr::Attribute(_) => false,
-            FieldExpr::Not(inner) | FieldExpr::Negate(inner) => field(inner),
-            FieldExpr::Binary { op, left, right } => {
-                let divides = matches!(op, BinaryOp::Divide | BinaryOp::Modulo);
-                (divides && may_be_zero(right)) || field(left) || field(right)
-            }
-        }
-    }
-    fn may_be_zero(divisor: &FieldExpr) -> bool {
-        match divisor {
-            FieldExpr::Literal(literal) => matches!(literal, Literal::Int(0) | Literal::Duration(0)),
-            _ => true,
-        }
-    }
-    // Other stages need whole traces, and are refused for that.
-    matches!(stage, Stage::Spansets(found) if spansets(found))
 }

@@ -2,11 +2,12 @@
 
 use vivace_keyword_parser::read_operator;
 use vivace_traceql_syntax::ast::BinaryOp::{And, Or};
+use vivace_traceql_syntax::ast::Visit;
 use vivace_traceql_syntax::ast::{Attribute, FieldExpr};
 
 use super::tokens::{Token, TokenKind, bracketed, find, source, split, starts_with};
 use super::vocabulary::Vocabulary;
-use crate::conditions::{ALWAYS, Condition, attributes_of, joined, parse_filter};
+use crate::conditions::{ALWAYS, Condition, joined, parse_filter};
 
 impl Vocabulary {
     /// What belongs between braces. `and` binds more tightly than `or`, as in most languages, but not more tightly than
@@ -113,8 +114,9 @@ fn respelled_expression(tokens: &[Token<'_>]) -> Option<FieldExpr> {
     });
 
     // The value of a simple condition may still need to be read as people write it, and so may a name in quotes.
-    let mut expr = parse_filter(&respelled.collect::<String>())?;
-    (Condition::of(&expr).is_none() && !attributes_of(&mut expr).is_empty()).then_some(expr)
+    let expr = parse_filter(&respelled.collect::<String>())?;
+    let has_attribute = expr.attributes().next().is_some();
+    (Condition::of(&expr).is_none() && has_attribute).then_some(expr)
 }
 
 /// Names are compared in spite of typos, so a long one would swallow an operator beside it.

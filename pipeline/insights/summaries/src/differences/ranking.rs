@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 
 use vivace_api::differences::{Difference, Sides, ValueCount};
 use vivace_model::IndirectSort;
-use vivace_suggestions::conditions::attributes_of;
 use vivace_suggestions::names::key;
-use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Target};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, Target, Visit};
 
 /// A difference lists at most so many values.
 const VALUES_MAX: usize = 4;
@@ -151,13 +150,13 @@ pub fn rank(
     attributes: BTreeMap<String, AttributeCounts>,
     all: Sides,
     weights: SpanWeights,
-    mut selection: FieldExpr,
+    selection: FieldExpr,
 ) -> Vec<Difference> {
     if all.selected == 0 || all.others == 0 {
         return Vec::new();
     }
 
-    let selected_by = attributes_of(&mut selection);
+    let selected_by: Vec<_> = selection.attributes().collect();
     let mut ranked = Vec::new();
     for (name, counts) in attributes {
         let is_candidate =

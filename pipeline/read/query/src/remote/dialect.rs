@@ -5,7 +5,7 @@
 
 use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Field, FieldExpr, IntrinsicType, Literal, Pipeline, Relation, SpansetExpr,
-    SpansetOp, Stage, Target,
+    SpansetOp, Stage, Target, TreeNode, Visit,
 };
 
 use super::call::Call;
@@ -34,36 +34,11 @@ impl Dialect {
     }
 
     pub(super) fn rewrite_pipeline(&mut self, pipeline: &mut Pipeline) {
-        let mut is_after_select = false;
-
-        for stage in &mut pipeline.stages {
-            match stage {
-                Stage::Select(_) => is_after_select = true,
-                Stage::Spansets(spansets) => {
-                    if is_after_select {
-                        self.record_misread("a filter after select()");
-                    }
-                    self.rewrite_spansets(spansets);
-                }
-                _ => {}
-            }
+        if let Some(construct) = pipeline.nodes().find_map(misread_structure) {
+            self.record_misread(construct);
         }
-    }
-
-    fn rewrite_spansets(&mut self, spansets: &mut SpansetExpr) {
-        match spansets {
-            SpansetExpr::Filter(filter) => self.rewrite_filter(filter),
-            SpansetExpr::Pipeline(pipeline) => self.rewrite_pipeline(pipeline),
-            SpansetExpr::Binary { op, left, right } => {
-                if let SpansetOp::Structural { relation, union: true, .. } = op
-                    && matches!(relation, Relation::Ancestor | Relation::Descendant)
-                {
-                    self.record_misread("&>> and &<<");
-                }
-
-                self.rewrite_spansets(left);
-                self.rewrite_spansets(right);
-            }
+        for filter in pipeline.filters_mut() {
+            self.rewrite_filter(filter);
         }
     }
 
@@ -117,6 +92,22 @@ impl Dialect {
 
     fn record_misread(&mut self, construct: &'static str) {
         self.misread.get_or_insert(construct);
+    }
+}
+
+/// What a warning calls a pipeline or an operator, if Tempo finds other spans for it.
+fn misread_structure(node: TreeNode<'_>) -> Option<&'static str> {
+    match node {
+        TreeNode::Pipeline(pipeline) => {
+            let mut after_select =
+                pipeline.stages.iter().skip_while(|stage| !matches!(stage, Stage::Select(_)));
+            after_select.any(|stage| matches!(stage, Stage::Spansets(_))).then_some("a filter after select()")
+        }
+        TreeNode::Spansets(SpansetExpr::Binary {
+            op: SpansetOp::Structural { relation: Relation::Ancestor | Relation::Descendant, union: true, .. },
+            ..
+        }) => Some("&>> and &<<"),
+        _ => None,
     }
 }
 

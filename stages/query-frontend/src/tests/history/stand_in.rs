@@ -11,6 +11,7 @@ use axum::{Json, Router};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use vivace_proto::otlp::trace::Span;
+use vivace_traceql_syntax::ast::Visit;
 
 use super::{S, filled_with};
 use crate::Config;
@@ -69,7 +70,9 @@ fn typed(query: &str) -> String {
 }
 
 async fn evaluate(fixture: &Fixture, uri: &Uri, mut asked: Asked) -> Value {
-    assert!(!asked.get("q").is_some_and(|query| vivace_traceql_evaluation::has_roles(query)), "{asked:?}");
+    if let Some(Ok(query)) = asked.get("q").map(|text| vivace_traceql_syntax::parse(text)) {
+        assert!(query.attributes().all(|attribute| attribute.role().is_none()), "{asked:?}");
+    }
     asked.entry("q".into()).and_modify(|query| *query = typed(query));
     let pairs =
         asked.iter().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));

@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic};
+use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Visit};
 
 use super::conditions::mentions;
 use super::grouping::{GroupBy, GroupTerm, Measure};
@@ -69,16 +69,7 @@ impl Term {
             return Some(Intrinsic::Name.into());
         }
 
-        let mut expr = self.condition(names)?;
-        loop {
-            expr = match expr {
-                FieldExpr::Attribute(attribute) => return Some(attribute),
-                FieldExpr::Literal(_) => return None,
-                FieldExpr::Binary { left: operand, .. }
-                | FieldExpr::Not(operand)
-                | FieldExpr::Negate(operand) => *operand,
-            };
-        }
+        self.condition(names)?.attributes().next().cloned()
     }
 
     /// What it asks of a span by itself.
