@@ -172,7 +172,7 @@ impl ValueSearch {
     async fn note_spans_below_roots(
         &self,
         scope: &Scope,
-        mut of_root: Vec<FieldExpr>,
+        of_root: Vec<FieldExpr>,
         words: &mut Words,
     ) -> Result<(), QueryError> {
         if of_root == words.conditions {

@@ -145,8 +145,6 @@ pub(super) fn flat(sources: Vec<Values<'_>>, rows: usize) -> Values<'_> {
 
 #[cfg(test)]
 mod tests {
-    use vivace_traceql_syntax::ast::IntrinsicType;
-
     use super::*;
     use crate::testing::{Event, Link, TestSpan, batch, runs, span};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
 use prost::Message;
-use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, TraceSummary};
+use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace};
 use vivace_traceql_evaluation::TraceOrder;
 
 use super::merge_summary;

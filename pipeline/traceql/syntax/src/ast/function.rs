@@ -1,6 +1,6 @@
 //! The functions that turn spans into series.
 //! Owns: their names and arguments. Parsing, printing, validation and plans follow from these.
-//! Does not own: what is collected of spans (`collect/series/measure`), the values of series (`finish/functions`).
+//! Does not own: what is collected of spans, and the values of series (vivace-traceql-results).
 
 use super::{Attribute, FieldExpr};
 
