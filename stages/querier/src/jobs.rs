@@ -6,10 +6,8 @@
 mod search_answer;
 mod search_job;
 mod tail_job;
-mod trace_answer;
 mod trace_job;
 
 pub(crate) use self::search_answer::SearchAnswer;
 pub(crate) use self::search_job::SearchJobRunner;
-pub(crate) use self::trace_answer::TraceAnswer;
 pub(crate) use self::trace_job::TraceJobRunner;

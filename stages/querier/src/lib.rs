@@ -25,7 +25,7 @@
 //!
 //! A new kind of task gets an arm in `jobs::search_job`, and a file in the folder of `search` for its kind.
 //!
-//! The lookup of one trace is shorter: `jobs::trace_job` fills a `jobs::trace_answer`, from blocks or from `recent`.
+//! The lookup of one trace is shorter: `jobs::trace_job` fills a `trace_answer`, from blocks or from `recent`.
 //!
 //! Owns: the table of partition owners, the fallback to the log if no owner answers, the limits of a job.
 //! Does not own: planning jobs, the View, merging their results (vivace-query); the messages of search jobs
@@ -53,6 +53,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod trace_answer;
 
 pub use config::Config;
 pub use error::JobError;

@@ -26,10 +26,11 @@ use vivace_proto::internal::{
 };
 use vivace_runtime::{ReadinessCheck, context_of_request};
 
-use crate::jobs::{SearchAnswer, SearchJobRunner, TraceAnswer, TraceJobRunner};
+use crate::jobs::{SearchAnswer, SearchJobRunner, TraceJobRunner};
 use crate::metrics::JobKind;
 use crate::panics::catch_panics;
 use crate::recent::{Outages, Owners, RecentSources};
+use crate::trace_answer::TraceAnswer;
 use crate::{Config, JobError, Metrics, RecentServices, costs, fail_points};
 
 /// The dependencies of a querier.

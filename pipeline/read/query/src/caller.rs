@@ -12,7 +12,7 @@ use vivace_traceql_evaluation::{LimitError, VisibleSpans};
 use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Query};
 use vivace_traceql_syntax::compile_bytes;
 
-use crate::plan::DryRun;
+use crate::plan_report::DryRun;
 use crate::view::Snapshot;
 use crate::{ParsedQuery, QueryError};
 

@@ -16,7 +16,8 @@ use vivace_traceql_syntax::ast::{Body, MetricsExpr};
 use crate::plain_search::PlainSearch;
 use crate::plan::SearchQuery;
 use crate::plan::scope::Window;
-use crate::remote::{Cause, RemoteError, RemoteGap, RemoteSource};
+use crate::remote::RemoteSource;
+use crate::remote_error::{Cause, RemoteError, RemoteGap};
 use crate::request::{SeriesQuery, TracesQuery};
 use crate::{Caller, Engine, PLAIN_ROLES, QueryResult, TraceRequest, Warnings};
 

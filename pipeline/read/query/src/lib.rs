@@ -41,16 +41,20 @@ mod parsed_query;
 mod partial_answers;
 mod plain_search;
 mod plan;
+mod plan_report;
 mod preview;
 mod queriers;
 mod query_result;
 mod remote;
+mod remote_error;
 mod reports;
 mod request;
+mod retain_spans;
 mod sample;
 mod search;
 mod snapshots;
 mod trace;
+mod trace_request;
 mod view;
 
 pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
@@ -67,15 +71,17 @@ pub use query_result::{
     DamagedFile, DoubtfulPoints, ESTIMATED, FAR_TRACES, OTHER_TOPIC, Omission, PLAIN_ROLES, QueryResult,
     QueryTotals, SHARD_CHANGED, UNJOINED_TRACE, WITHOUT_BUCKET, WITHOUT_LOG, Warnings, rfc_3339,
 };
-pub use remote::{HistoryFileError, RemoteGap, check_history_files, is_own_history_request};
+pub use remote::{HistoryFileError, check_history_files, is_own_history_request};
+pub use remote_error::RemoteGap;
 pub use reports::Reports;
 pub use request::tags::{Tags, TagsRequest};
 pub use request::{SearchRequest, SeriesRequest};
 pub use sample::{Coverage, Sample, SampleRequest, SampledTrace};
 pub use search::rows::RowsRequest;
 pub use search::series::TimeSeries;
+pub use trace::Trace;
 pub use trace::events::TraceEvents;
 pub use trace::filter::Hierarchy;
-pub use trace::{Trace, TraceRequest};
+pub use trace_request::TraceRequest;
 pub use vivace_api::Freshness;
 pub use vivace_traceql_syntax::ast::SAMPLE_HINTS;

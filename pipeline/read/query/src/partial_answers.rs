@@ -4,7 +4,7 @@
 //! Guarantee: only spans that exist and were not read cause an error. A recorded loss or a limit never does, because
 //! no repair would end it.
 
-use crate::remote::Cause;
+use crate::remote_error::Cause;
 use crate::{Caller, DamagedBlocks, Engine, OTHER_TOPIC, QueryError, Warnings};
 
 /// The end of each error.

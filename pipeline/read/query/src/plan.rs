@@ -15,14 +15,12 @@
 //! Does not own: when jobs run (`jobs`), their messages (vivace-job).
 
 mod countable;
-mod dry_run;
 mod estimate;
 #[cfg(test)]
 pub(crate) mod examples;
 mod index;
 mod job;
 mod planner;
-mod reason;
 pub(crate) mod references;
 mod remainder;
 mod rollups;
@@ -38,7 +36,6 @@ mod summaries;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trace_lookup;
-mod usage;
 mod work;
 
 use std::ops::Range;
@@ -52,18 +49,16 @@ use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql_evaluation::{CompiledQuery, TraceContext};
 
-pub(crate) use self::dry_run::{DryRun, Findings};
 pub(crate) use self::estimate::Estimator;
 pub(crate) use self::planner::{Planner, Remainder, SearchQuery, Suitability};
-pub(crate) use self::reason::{Reason, Rejection};
 pub(crate) use self::rollups::RollupPlanner;
 pub(crate) use self::runs::RunQuery;
 use self::scope::{Portion, Window};
 pub(crate) use self::stored_samples::{Inventory, TierSize};
-pub(crate) use self::usage::{Amount, Usage};
 pub(crate) use self::work::{Plan, Priority, RollupRead, Summaries, Work};
 use self::work::{SpanPart, TracePart, TraceScan};
 use crate::caller::Restricted;
+use crate::plan_report::Reason;
 use crate::{Caller, QueryError};
 
 impl SearchQuery {

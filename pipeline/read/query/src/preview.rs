@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use vivace_api::plan::{AccessPath, Obstacle, PathRead, Plan};
 
-use crate::plan::{Amount, DryRun, Findings, Reason, Rejection};
+use crate::plan_report::{Amount, DryRun, Findings, Reason, Rejection};
 use crate::{Caller, Engine};
 
 impl Engine {

@@ -8,7 +8,6 @@
 mod call;
 mod connection;
 mod dialect;
-mod error;
 mod extensions;
 mod messages;
 mod ranges;
@@ -35,13 +34,12 @@ use vivace_traceql_syntax::ast::Visit;
 use self::call::Call;
 use self::connection::{Connection, keeps_tenants_apart};
 pub use self::connection::{HistoryFileError, check_history_files, is_own_history_request};
-pub use self::error::RemoteGap;
-pub(crate) use self::error::{Cause, RemoteError};
 use self::extensions::check_attribute;
 use self::responses::Responses;
 use crate::caller::Deadline;
 use crate::metrics::GapLabels;
 use crate::plan::SearchQuery;
+use crate::remote_error::{Cause, RemoteError, RemoteGap};
 use crate::view::Views;
 use crate::{Caller, Config, Metrics, QueryResult, Warnings};
 

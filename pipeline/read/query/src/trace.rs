@@ -1,4 +1,4 @@
-//! Lookups by trace id: the request, and what they find.
+//! Lookups by trace id: what they find.
 //!
 //! ```text
 //! gather: encoded fragments ─┬─► by_id: all spans at once ─► mask, filter
@@ -17,35 +17,11 @@ mod matches;
 mod outline;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
-use vivace_model::{Offset, Partition, TraceId, UnixNanos};
-use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_model::{Offset, Partition};
+use vivace_proto::otlp::trace::TracesData;
 
-/// A lookup of one trace.
-#[derive(Clone, Debug)]
-pub struct TraceRequest {
-    /// The id of the trace.
-    pub trace_id: TraceId,
-    /// Blocks of this time range are read first.
-    pub range: Option<Range<UnixNanos>>,
-    /// Return only the spans that ran during the range.
-    pub crop: bool,
-    /// Return the spans as they were stored, without the changes that viewers need.
-    pub as_stored: bool,
-}
-
-impl TraceRequest {
-    /// A lookup in blocks of all times.
-    pub const fn new(trace_id: TraceId) -> Self {
-        Self { trace_id, range: None, crop: false, as_stored: false }
-    }
-
-    /// The range that spans have to be in, if only a part of the trace is requested.
-    pub(crate) fn cropped(&self) -> Option<Range<UnixNanos>> {
-        self.range.clone().filter(|_| self.crop)
-    }
-}
+use crate::TraceRequest;
 
 /// What a lookup has found of a trace.
 #[derive(Debug, Default)]
@@ -68,15 +44,4 @@ impl<T> Trace<T> {
         let Self { spans, exists, through, blocks_skipped, .. } = self;
         Trace { data, spans, exists, through, blocks_skipped }
     }
-}
-
-/// Removes the spans that `keep` rejects, and the scopes and resources that have none left.
-pub(crate) fn retain(fragment: &mut TracesData, mut keep: impl FnMut(&mut Span) -> bool) {
-    fragment.resource_spans.retain_mut(|resource_spans| {
-        resource_spans.scope_spans.retain_mut(|scope_spans| {
-            scope_spans.spans.retain_mut(&mut keep);
-            !scope_spans.spans.is_empty()
-        });
-        !resource_spans.scope_spans.is_empty()
-    });
 }

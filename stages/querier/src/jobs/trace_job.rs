@@ -11,12 +11,12 @@ use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{BlockRef, BlocksSource, JobCosts, JobMetrics, TraceJob};
 use vivace_spans::{Excerpt, Footprint};
 
-use super::trace_answer::TraceAnswer;
 use crate::compute::compute_over;
 use crate::job_memory::reserve_read;
 use crate::panics::catch_panics;
 use crate::recent::{RecentAnswer, RecentSources, RecentStart, RecentTraceQuery};
 use crate::search::{IndexedRowGroups, TraceIndexes, path_of};
+use crate::trace_answer::TraceAnswer;
 use crate::{Config, JobError, costs};
 
 /// Approximate bytes of a row that is encoded as OTLP.

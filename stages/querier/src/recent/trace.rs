@@ -11,7 +11,7 @@ use vivace_runtime::request_in_context;
 use vivace_spans::Excerpt;
 
 use super::{RecentQuery, RecentStart};
-use crate::jobs::TraceAnswer;
+use crate::trace_answer::TraceAnswer;
 
 /// One trace of one tenant.
 #[derive(Clone, Debug)]

@@ -10,7 +10,8 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_traceql_syntax::ast::Reach;
 
 use crate::plan::scope::Portion;
-use crate::plan::{Estimator, Plan, Reason, Remainder, RollupPlanner, RunQuery, SearchQuery};
+use crate::plan::{Estimator, Plan, Remainder, RollupPlanner, RunQuery, SearchQuery};
+use crate::plan_report::Reason;
 use crate::view::{PlannedPartition, TenantRollups};
 use crate::{Engine, QueryError, Warnings};
 

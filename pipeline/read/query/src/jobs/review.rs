@@ -6,7 +6,8 @@ use vivace_api::plan::AccessPath;
 use vivace_model::{ByteSize, UnixNanos};
 
 use crate::plan::scope::Portion;
-use crate::plan::{Amount, Estimator, Findings, Plan, SearchQuery, Usage, Work};
+use crate::plan::{Estimator, Plan, SearchQuery, Work};
+use crate::plan_report::{Amount, Findings, Usage};
 use crate::{Engine, QueryError, QueryTotals};
 
 /// What a search has planned so far.

@@ -14,8 +14,8 @@ use vivace_traceql_evaluation::{CompiledQuery, EXEMPLAR_PER_SERIES, RollupNeeds}
 use vivace_traceql_syntax::ast::{Attribute, Body, Intrinsic, MetricsExpr, Query, Reach, Target, Visit};
 
 use super::planner::{Counted, SearchQuery};
-use super::reason::Reason;
 use super::slowest;
+use crate::plan_report::Reason;
 
 /// A shorter step must not cut periods, because about everything would be scanned.
 const CUTTING_STEP_MIN: u64 = 5 * MINUTE;

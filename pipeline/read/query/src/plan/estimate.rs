@@ -13,10 +13,9 @@ use vivace_model::scan::TimeRange;
 use vivace_proto::internal::SampleRate;
 
 use super::planner::{Planner, SearchQuery};
-use super::reason::{Reason, Rejection};
 use super::scope::{BLOCK_LENGTH_MAX, ROW_GROUP_ROWS, Window};
-use super::usage::{Amount, Usage};
 use super::work::{Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
+use crate::plan_report::{Amount, Reason, Rejection, Usage};
 use crate::view::PlannedPartition;
 
 /// The spans of a stretched block are taken to lie within this time. Blocks have a limited size, so the guess may move

@@ -20,9 +20,9 @@ use vivace_proto::internal::{DigestLookup, RemainingRowGroups, Search};
 use vivace_traceql_evaluation::CompiledQuery;
 
 use super::planner::Planner;
-use super::reason::Reason;
 use super::row_groups::RowGroups;
 use super::work::{Blocks, IndexLookup, Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
+use crate::plan_report::Reason;
 
 /// In a range up to this length, the index seldom saves the round trip that it takes, unless an id is searched.
 const SHORT_RANGE: Duration = Duration::from_hours(2);

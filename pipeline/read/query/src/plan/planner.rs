@@ -17,8 +17,8 @@ use vivace_traceql_evaluation::{RollupNeeds, TraceOrder};
 use vivace_traceql_results::LocalDays;
 use vivace_traceql_syntax::ast::{Attribute, Body, Query};
 
-use super::reason::{Reason, Rejection};
 use super::scope::{Portion, Window, ranges_of};
+use crate::plan_report::{Reason, Rejection};
 use crate::view::{PlannedPartition, TenantRollups};
 use crate::{Caller, Config};
 

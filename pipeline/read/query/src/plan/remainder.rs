@@ -21,9 +21,9 @@ use vivace_traceql_evaluation::joins::{CLOSE_SLACK, PARENT_REACH};
 use vivace_traceql_syntax::ast::Reach;
 
 use super::planner::{Planner, Remainder};
-use super::reason::Reason;
 use super::scope::{Window, ranges_of};
 use super::work::{Blocks, Plan, SpanPart, TracePart, TraceScan, Work};
+use crate::plan_report::Reason;
 
 impl Planner<'_> {
     /// The jobs of the partition, after all jobs of rollups have answered.

@@ -16,10 +16,10 @@ use vivace_traceql_evaluation::joins::PARENT_REACH;
 
 use super::estimate::Estimator;
 use super::planner::{Counted, Remainder, SearchQuery};
-use super::reason::Reason;
 use super::scope::ROW_GROUP_ROWS;
 use super::slowest;
 use super::work::{Plan, RollupRead, Work};
+use crate::plan_report::Reason;
 use crate::view::{PlannedPartition, TenantRollups};
 use crate::{Config, QueryError};
 

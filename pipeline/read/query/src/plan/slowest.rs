@@ -21,12 +21,12 @@ use vivace_traceql_evaluation::CompiledQuery;
 use vivace_traceql_evaluation::joins::PARENT_REACH;
 
 use super::planner::{Counted, Planner, Remainder, SearchQuery};
-use super::reason::Reason;
 use super::references::out_of_range_blocks;
 use super::scan::FOLLOWED_ROW_GROUPS_MAX;
 use super::scope::{Window, ranges_of};
 use super::work::{Plan, TracePart, TraceScan, Work};
 use crate::Config;
+use crate::plan_report::Reason;
 
 /// The default slack of scans: a span this near to the range may make a trace of the range longer.
 pub(super) const SLACK: Duration = Duration::from_mins(30);

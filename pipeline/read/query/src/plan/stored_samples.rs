@@ -11,10 +11,10 @@ use vivace_traceql_results::Omissions;
 
 use super::estimate::Estimator;
 use super::planner::{Planner, SearchQuery};
-use super::reason::Reason;
 use super::scope::Window;
 use super::work::{Blocks, Plan, SampleRead, SpanPart, TracePart, TraceScan, Work};
 use crate::QueryError;
+use crate::plan_report::Reason;
 use crate::view::PlannedPartition;
 
 /// The samples of a digest are not used if more than one in this many of its spans are in traces too large for them.

@@ -20,6 +20,7 @@ use vivace_traceql_syntax::parse_lenient_filter;
 use self::month::{AfterCounts, DAY, Month, NOW, caller};
 use super::references::block_ref;
 use super::*;
+use crate::plan_report::Findings;
 use crate::preview::plan_of;
 use crate::request::tags::TagLookup;
 use crate::search::sampling::{Attempt, SampleHint, Sampling};

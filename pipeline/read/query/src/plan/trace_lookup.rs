@@ -13,8 +13,8 @@ use vivace_proto::internal::trace_job::Source;
 use vivace_spans::Excerpt;
 
 use super::references::{block_ref, recent_source, with_indexes};
-use super::usage::{Amount, Usage};
 use crate::TraceRequest;
+use crate::plan_report::{Amount, Usage};
 use crate::view::PlannedPartition;
 
 /// Digests of one job. If a querier cannot use them, it reads the filters of all their blocks.

@@ -13,8 +13,8 @@ use vivace_model::{UnixNanos, nanos};
 use vivace_proto::internal::{CountsJob, DigestLookup, RowGroupPicks, StoredSamples, Subjob};
 use vivace_traceql_evaluation::TraceOrder;
 
-use super::reason::{Reason, Rejection};
 use super::row_groups::RowGroups;
+use crate::plan_report::{Reason, Rejection};
 
 /// Blocks, newest first.
 pub(super) type Blocks = Vec<Arc<BlockMeta>>;

@@ -5,7 +5,7 @@ use vivace_model::counted;
 use vivace_model::quantity::estimated_count;
 use vivace_traceql_evaluation::TraceOrder;
 
-use crate::plan::{Findings, Reason, Rejection};
+use crate::plan_report::{Findings, Reason, Rejection};
 
 /// What the query reads, and the main reason for its scans.
 pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -> String {

@@ -14,12 +14,12 @@ use vivace_model::duration_text::read_duration;
 use vivace_model::{ByteSize, TenantId, causes};
 use vivace_runtime::without_echoes;
 
-use super::error::{Cause, RemoteError, clipped};
 use super::responses::KeptResponses;
 use super::version::Version;
 use crate::Metrics;
 use crate::compute::compute_over;
 use crate::metrics::{RemoteKindLabels, RemoteLabels};
+use crate::remote_error::{Cause, RemoteError, clipped};
 
 /// Memory for each byte of a response: the byte itself, what is decoded from it, and what is made of that.
 const MEMORY_FACTOR: usize = 5;

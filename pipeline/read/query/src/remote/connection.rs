@@ -19,8 +19,8 @@ use vivace_model::{ByteSize, Secret, causes};
 use vivace_runtime::{ClientTls, read_file};
 
 use super::call::{Call, RequestKind, TempoClient, refusal};
-use super::error::{Cause, RemoteError};
 use super::version::Version;
+use crate::remote_error::{Cause, RemoteError};
 use crate::{Config, Metrics};
 
 const CHECK_EVERY: Duration = Duration::from_secs(60);

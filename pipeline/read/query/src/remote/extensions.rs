@@ -3,7 +3,7 @@
 use vivace_model::indexed_keys::has_wildcard;
 use vivace_traceql_syntax::ast::{Attribute, Intrinsic, Relative, Target};
 
-use super::error::{Cause, RemoteError};
+use crate::remote_error::{Cause, RemoteError};
 
 /// The times of spans that Tempo does not know.
 const TIMES: [Intrinsic; 4] =

@@ -5,7 +5,7 @@ use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{Label, LabelValue};
 use vivace_traceql_syntax::ast::{Attribute, IntrinsicType, Kind, Status, Target};
 
-use super::error::RemoteError;
+use crate::remote_error::RemoteError;
 
 pub(super) const TRACE_ID_BYTES: usize = 16;
 pub(super) const SPAN_ID_BYTES: usize = 8;

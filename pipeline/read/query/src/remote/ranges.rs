@@ -10,8 +10,8 @@ use vivace_model::{UnixNanos, nanos};
 use vivace_traceql_evaluation::Grid;
 
 use super::call::PARTS_MAX;
-use super::error::{Cause, RemoteError};
 use super::version::Version;
+use crate::remote_error::{Cause, RemoteError};
 
 /// Cells that are asked for at most, unless the grid itself has more intervals.
 const CELLS_MAX: u64 = 4096;

@@ -17,11 +17,11 @@ use vivace_traceql_syntax::ast::{Body, Pipeline, Query, SpansetExpr, Stage};
 
 use super::call::{Call, RequestKind};
 use super::dialect::Dialect;
-use super::error::{Cause, RemoteError};
 use super::messages::{SPAN_ID_BYTES, TRACE_ID_BYTES, parse_id};
 use super::ranges::{SearchWindow, search_windows};
 use super::{RemoteSource, check_search};
 use crate::QueryResult;
+use crate::remote_error::{Cause, RemoteError};
 use crate::request::TracesQuery;
 
 /// Tempo cannot sort by duration, so the slowest are chosen among this many of its traces.

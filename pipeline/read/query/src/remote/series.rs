@@ -24,10 +24,10 @@ use self::labels::is_nil;
 use self::response::{SeriesMap, is_same_count, total};
 use self::subquery::{Context, MetricsPipeline, Subquery, is_span_duration, number_filter, presence_filter};
 use super::call::{Call, decode, run_all};
-use super::error::{Cause, RemoteError, clipped};
 use super::ranges::{Subrange, subranges};
 use super::{RemoteSource, check_search};
 use crate::QueryResult;
+use crate::remote_error::{Cause, RemoteError, clipped};
 use crate::request::SeriesQuery;
 
 /// Tempo refuses more attributes in `by()`.

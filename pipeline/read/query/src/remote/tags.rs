@@ -12,13 +12,13 @@ use vivace_traceql_syntax::parse_lenient_filter;
 
 use super::call::{Call, RequestKind, run_all};
 use super::dialect::Dialect;
-use super::error::RemoteError;
 use super::messages::parse_duration;
 use super::ranges::{SearchWindow, search_windows};
 use super::search::{SPANS_MAX, find_traces};
 use super::{RemoteSource, check_search};
 use crate::QueryResult;
 use crate::plan::SearchQuery;
+use crate::remote_error::RemoteError;
 
 /// Values that Tempo does not list are taken from this many traces.
 const TRACES_MAX: u32 = 200;

@@ -17,8 +17,8 @@ use vivace_trace::shared_ids::{KnownSpans, id_number};
 
 use super::RemoteSource;
 use super::call::{Call, RequestKind, decode, refusal};
-use super::error::{RemoteError, clipped};
-use crate::trace::retain;
+use crate::remote_error::{RemoteError, clipped};
+use crate::retain_spans::retain;
 use crate::{Caller, QueryResult};
 
 /// Memory of a span in [`LocalSpans`], and while it is read.

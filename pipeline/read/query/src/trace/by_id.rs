@@ -15,9 +15,10 @@ use vivace_spans::{Combined, Excerpt, TraceCombiner};
 use super::filter::{Hierarchy, TraceFilter, columns_bytes};
 use super::gather::EncodedTrace;
 use super::mask::{filter_of, mask};
-use super::{Trace, TraceRequest, map_values, retain};
+use super::{Trace, TraceRequest, map_values};
 use crate::memory_budget::MemoryBudget;
 use crate::query_result::Reply;
+use crate::retain_spans::retain;
 use crate::{Caller, Engine, ParsedQuery, QueryError, QueryResult, compute, compute_over};
 
 impl Engine {

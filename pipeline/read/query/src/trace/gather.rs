@@ -14,8 +14,8 @@ use vivace_proto::internal::trace_job::Source;
 use vivace_spans::Excerpt;
 
 use super::{Trace, TraceRequest};
-use crate::plan::DryRun;
 use crate::plan::trace_lookup::{TraceQuery, usage_of};
+use crate::plan_report::DryRun;
 use crate::queriers::{JobFailure, TraceJobAnswer, WithoutMemory};
 use crate::query_result::Reply;
 use crate::view::PlannedPartition;

@@ -17,8 +17,9 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, TenantId, UnixNanos}
 use vivace_rollups::{Coverage, DayFiles, RollupFolder, Tail, UsableFile, Windows};
 
 use crate::plan::{
-    Inventory, Plan, Planner, Reason, Remainder, RollupPlanner, RollupRead, SearchQuery, Work, examples,
+    Inventory, Plan, Planner, Remainder, RollupPlanner, RollupRead, SearchQuery, Work, examples,
 };
+use crate::plan_report::Reason;
 use crate::view::{PlannedPartition, TenantRollups};
 use crate::{Caller, Config};
 

@@ -69,7 +69,7 @@ pub(crate) enum Reason {
 
 impl Rejection {
     /// None if the path was never meant for the query.
-    pub(super) fn new(path: AccessPath, reason: Reason) -> Option<Self> {
+    pub(crate) fn new(path: AccessPath, reason: Reason) -> Option<Self> {
         (reason != Reason::OtherKind).then_some(Self { path, reason })
     }
 }

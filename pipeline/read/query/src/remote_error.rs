@@ -12,7 +12,7 @@ pub(crate) struct RemoteError {
     /// The caller reads it, so it has no URL and no credential.
     pub(crate) reason: String,
     /// The longest time range of metrics, if Tempo has refused a longer one.
-    pub(super) range_max: Option<Duration>,
+    pub(crate) range_max: Option<Duration>,
 }
 
 /// The warning of an answer that lacks spans of Tempo.
@@ -50,7 +50,7 @@ impl RemoteError {
         Self { cause, reason: reason.into(), range_max: None }
     }
 
-    pub(super) fn unreadable(problem: impl std::fmt::Display) -> Self {
+    pub(crate) fn unreadable(problem: impl std::fmt::Display) -> Self {
         let problem = clipped(&problem.to_string());
         Self::new(Cause::Failed, format!("the answer of Tempo cannot be read: {problem}"))
     }
@@ -58,7 +58,7 @@ impl RemoteError {
 
 impl Cause {
     /// The label in metrics.
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Forbidden => "forbidden",
             Self::Unsupported => "unsupported",
@@ -75,7 +75,7 @@ impl Cause {
 }
 
 /// The beginning of what Tempo says, in one line.
-pub(super) fn clipped(text: &str) -> String {
+pub(crate) fn clipped(text: &str) -> String {
     let beginning = text.trim().chars().take(QUOTED_CHARACTERS_MAX);
     beginning.map(|character| if character.is_control() { ' ' } else { character }).collect()
 }
