@@ -98,7 +98,8 @@ pub fn is_summaries(job: &SearchJob) -> bool {
     matches!(job.search.as_ref().and_then(|search| search.kind.as_ref()), Some(Kind::Summaries(_)))
 }
 
-fn sources(job: &SearchJob) -> Option<&Sources> {
+/// What a job scans, unless it reads only digests or some traces of blocks.
+pub fn sources(job: &SearchJob) -> Option<&Sources> {
     match job.task.as_ref()? {
         Task::Spans(sources) => Some(sources),
         Task::FullTraces(scan) => scan.sources.as_ref(),

@@ -104,7 +104,7 @@ async fn queries_fail_until_a_querier_is_upgraded_even_if_partial_answers_are_al
 async fn an_analysis_fails_if_only_an_optional_part_meets_another_version() {
     let fixture = Fixture::new(Options::default()).await;
     let caller = Caller::new(vec![TenantId::default()], None);
-    let scope = Scope::new(fixture.frontend.engine(), &caller, NOW.before(Duration::from_secs(60))..NOW);
+    let scope = Scope::new(&fixture.engine, &caller, NOW.before(Duration::from_secs(60))..NOW);
 
     let analysis = scope.run("analysis", |scope| async move {
         Ok(scope.optional("a part is missing", async { Err::<(), _>(QueryError::OtherVersion) }).await)

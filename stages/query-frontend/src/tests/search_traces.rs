@@ -10,7 +10,8 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTags, FoundTraces, SearchJob};
 
 use super::scripted::{
-    Scripted, block_at, found, is_summaries, nothing, partition, paths, summary, traces_of, with_range_limits,
+    Scripted, block_at, found, is_summaries, nothing, partition, paths, sources, summary, traces_of,
+    with_range_limits,
 };
 use crate::Config;
 
@@ -225,7 +226,10 @@ async fn a_partition_whose_view_is_too_old_is_searched_again_alone() {
     let jobs = querier.finds();
     assert_eq!(jobs.iter().filter(|job| partition(job) == Some(0)).count(), 1);
     let log_only: Vec<_> = jobs.iter().filter(|job| partition(job) == Some(1)).collect();
-    assert!(log_only.last().unwrap().recent.as_ref().unwrap().log_only, "the owner is left aside at last");
+    assert!(
+        sources(log_only.last().unwrap()).unwrap().recent.unwrap().log_only,
+        "the owner is left aside at last"
+    );
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use futures::TryStreamExt;
 use object_store::ObjectStoreExt;
 use proptest::prelude::*;
 use serde_json::Value;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Request};
 use vivace_model::{ByteSize, Partition, TenantId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::otlp::trace::Span;
