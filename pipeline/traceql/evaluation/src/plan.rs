@@ -1,6 +1,6 @@
 //! Plans a search, with projection and predicate pushdown.
 //! Owns: which columns are read, which rows can be skipped without reading them, and which spans are counted.
-//! Does not own: the results made from the spans (`collect`).
+//! Does not own: the results made from the spans (vivace-traceql-results).
 
 mod candidates;
 mod compiled_query;

@@ -1,5 +1,5 @@
 //! Selects the rows of recent data that an ingester sends to a querier.
-//! Owns: that choice. Does not own: matching (`select`), collecting results (`collect`).
+//! Owns: that choice. Does not own: matching (`select`), collecting results (vivace-traceql-results).
 
 use crate::{EvalError, PlanKind, ScanPlan, Spans};
 

@@ -1,6 +1,6 @@
 //! Collects the results of a search job.
 //! Owns: what is kept of the matching spans, and the form in which it is sent to the query-frontend.
-//! Does not own: matching (`select`), merging the results of several jobs (`merge`).
+//! Does not own: matching (vivace-traceql-evaluation), merging the results of several jobs (`merge`).
 
 mod batch;
 mod draw_collector;

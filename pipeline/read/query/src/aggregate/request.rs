@@ -37,7 +37,8 @@ pub struct Aggregate {
     /// results of the row groups that they cut are never used again.
     pub expects_few_groups: bool,
     /// Whether it counts calls between services, as the service map does. Then a caller with a mask may group by
-    /// visible parents. With this or [`Self::origins`], spans are joined by the rule of [`vivace_traceql_evaluation::joins`].
+    /// visible parents. With this or [`Self::origins`], spans are joined by the rule of
+    /// [`vivace_traceql_evaluation::joins`].
     pub accepts_calls: bool,
     /// Whether the groupings are those of error groups, so that counted errors may answer.
     pub origins: bool,

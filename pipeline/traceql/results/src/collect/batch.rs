@@ -46,9 +46,9 @@ pub(super) struct Relatives<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// These rows of the filter batch, with the [`output_columns`](vivace_traceql_evaluation::ScanPlan::output_columns). `read` has the
-    /// [`output_columns_to_read`](vivace_traceql_evaluation::ScanPlan::output_columns_to_read) of the rows; none if the filter batch has
-    /// all. Nothing is copied if all rows are needed, and dictionaries never are.
+    /// These rows of the filter batch, with the output columns of the plan. `read` has its `output_columns_to_read` of
+    /// the rows; none if the filter batch has all. Nothing is copied if all rows are needed, and dictionaries never
+    /// are.
     ///
     /// # Errors
     /// [`EvalError::Batch`] for a batch of another form.

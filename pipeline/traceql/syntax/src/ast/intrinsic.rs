@@ -1,6 +1,6 @@
 //! The table of intrinsics: the properties that are built into the language.
 //! Owns: their spellings, scopes, types and columns. Parsing, validation, plans and lookups of tags follow from these.
-//! Does not own: computing a value that is not stored as it is (`spans`, `derived`).
+//! Does not own: computing a value that is not stored as it is (vivace-traceql-evaluation).
 
 use vivace_model::schema;
 
