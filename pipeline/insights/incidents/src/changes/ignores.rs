@@ -10,7 +10,6 @@ mod level;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use tonic::{Code, Status};
 use vivace_api::answers::{AnswerScope, ErrorLevel, IncidentAnswer};
 use vivace_detector::{Callee, Incident, Minute, Part, Service, Signal, Symptom};
 use vivace_query::QueryError;
@@ -55,36 +54,33 @@ pub async fn error_levels(scope: Scope, of: &AnswerScope, kind: &str) -> Result<
 }
 
 /// Gives each incident the answers whose errors account for it, as long as there is time.
-/// After a failure, the scope has a warning. If no querier was available, it also returns that error.
+/// It fails only while queriers have another version, because each upgrade would otherwise send the ignored errors.
 pub(super) async fn mark(
     scope: &Scope,
     incidents: &mut [Incident],
     answers: &[IncidentAnswer],
-) -> Option<Status> {
+) -> Result<(), QueryError> {
     if scope.caller.is_masked() {
-        return None;
+        return Ok(());
     }
 
     // Only stored spans are evidence, whatever they stand for.
     let scope = &scope.without_remote().extrapolating(false).estimating(false);
-    let mut outage = None;
     let mark_all = async {
         // The counts of one incident may be too large, and those of the next are not.
         let mut outcome = Ok(());
         for incident in incidents {
             match Box::pin(accounting_for(scope, incident, answers)).await {
                 Ok(ids) => incident.ignored_by = ids,
-                Err(QueryError::Job(status)) if status.code() == Code::Unavailable => {
-                    outage = Some(status.clone());
-                    return Err(QueryError::Job(status));
-                }
+                Err(error @ QueryError::OtherVersion) => return Ok(Some(error)),
                 Err(error) => outcome = Err(error),
             }
         }
-        outcome
+        outcome.map(|()| None)
     };
-    scope.optional("some incidents are not muted, although their errors may be ignored", mark_all).await;
-    outage
+    let refusal =
+        scope.optional("some incidents are not muted, although their errors may be ignored", mark_all).await;
+    refusal.flatten().map_or(Ok(()), Err)
 }
 
 /// The ids of the answers that ignore the errors of an incident's last minutes; none if it has further trouble.

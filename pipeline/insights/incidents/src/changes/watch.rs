@@ -346,7 +346,14 @@ impl Watch {
         let format = vivace_rollups::FORMAT.to_owned();
         Ok(Round {
             judgeable_since: upgrade.as_ref().map_or(0, |upgrade| upgrade.judgeable_since(until)),
-            progress: Progress { checkpoints, lateness, ignored: self.ignored(), format, upgrade, ..Progress::default() },
+            progress: Progress {
+                checkpoints,
+                lateness,
+                ignored: self.ignored(),
+                format,
+                upgrade,
+                ..Progress::default()
+            },
             judged: time_of(&judged),
             incidents,
             watched: hours.watched(&judged),
@@ -365,11 +372,7 @@ impl Watch {
         now: Minute,
     ) -> Result<(), QueryError> {
         details::add(scope, incidents).await;
-
-        // An ignored error would be sent only because the queriers are being replaced.
-        if let Some(outage) = Box::pin(ignores::mark(scope, incidents, answers)).await {
-            return Err(QueryError::Job(outage));
-        }
+        Box::pin(ignores::mark(scope, incidents, answers)).await?;
         for Omission { loss, cause, .. } in scope.warnings().omitted {
             warn!(tenant = %self.caller.tenants()[0], loss, cause, "a look for incidents is incomplete");
         }

@@ -7,12 +7,14 @@ mod damage;
 mod ignored_errors;
 mod installation;
 mod late_spans;
+mod refusing;
 mod replicas;
 mod secrets;
 mod upgrades;
 mod weeks;
 
 use self::installation::Installation;
+use self::refusing::Refusing;
 use super::*;
 
 /// The minutes of the data, and those of them in which the faults lie.

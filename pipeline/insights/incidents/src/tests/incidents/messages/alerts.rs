@@ -160,11 +160,10 @@ async fn a_failing_query_and_missing_data_are_told() {
     assert_eq!(health(&mut dead).await, "noData");
 }
 
-/// Queriers are unavailable like this while those of another protocol version are being replaced.
 #[tokio::test]
-async fn nothing_ends_while_no_querier_is_available_and_that_time_is_judged_afterwards() {
+async fn nothing_ends_while_queriers_have_another_version_and_that_time_is_judged_afterwards() {
     let course: Course<'_> = &[(1.0..9.0, Trouble::DatabaseDown)];
-    let fake = Some(Scripted::new(|_| Err(tonic::Status::unavailable("another protocol version"))) as _);
+    let fake = Some(Scripted::new(|_| Err(tonic::Status::unimplemented(""))) as _);
     let options = Options { fake, ..Options::default() };
     let mut mixed = Installation::with(options, spans_of(course), NOW.0 - WATCHED * MINUTE).await;
     let healthy = before(course).await;

@@ -1,5 +1,7 @@
 //! An ignored error mutes the incidents that it accounts for, and hides no outage.
 
+use vivace_proto::internal::search_job::Task;
+
 use super::*;
 
 const KNOWN: &str = "timeout";
@@ -73,6 +75,35 @@ async fn the_incident_of_an_ignored_error_is_listed_as_muted_until_the_undo() {
     assert_eq!(installation.listed(15).await[0]["muted"], false);
     installation.watch(&mut [installation.watcher()], 3).await;
     assert_eq!(installation.states(), ["open"]);
+}
+
+#[tokio::test]
+async fn an_ignored_error_is_not_sent_because_its_query_meets_a_querier_of_another_version() {
+    let querier = Refusing::new(|job| {
+        let reads_errors = matches!(&job.task, Some(Task::Rollups(counts)) if counts.origins);
+        reads_errors.then(|| tonic::Status::unimplemented(""))
+    });
+    let options = Options { fake: Some(Arc::clone(&querier) as _), ..Options::default() };
+    let spans = spans_with(&[(EARLIER, 0..9, KNOWN), (1.0..44.0, 0..9, KNOWN)]);
+    let mut installation = Installation::with(options, spans, NOW.0 - WATCHED * MINUTE).await;
+    querier.pass_on_to(&installation);
+    ignore_known(&mut installation).await;
+
+    let mut watchers = [installation.watcher()];
+    installation.watch(&mut watchers, 10).await;
+    querier.refuse(true);
+    installation.watch(&mut watchers, 5).await;
+    assert!(
+        installation.problems()[0].contains("cannot look for incidents"),
+        "{:?}",
+        installation.problems()
+    );
+
+    querier.refuse(false);
+    installation.watch(&mut watchers, 1).await;
+    assert_eq!(installation.problems(), [""; 0]);
+    assert_eq!(installation.states(), [""; 0]);
+    assert_eq!(installation.listed(15).await[0]["muted"], true);
 }
 
 #[tokio::test]

@@ -1,14 +1,10 @@
 //! An upgrade that changes roles. Two installations share their incidents, and each has the spans of its roles.
 
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use object_store::ObjectStore;
 use vivace_api::answers::{Action, AnswerScope, IncidentAnswer};
 use vivace_model::TenantId;
-use vivace_proto::internal::querier_server::Querier;
+use vivace_proto::internal::SearchJob;
 use vivace_proto::internal::search_job::Task;
-use vivace_proto::internal::{PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 use vivace_storage::{Document, watch};
 
 use super::*;
@@ -164,36 +160,11 @@ async fn a_muted_incident_is_sent_when_its_mute_expires() {
     assert_eq!(upgraded.states(), ["open"]);
 }
 
-/// A querier to which the earlier days are too large, until they are recounted.
-#[derive(Default)]
-struct Recounting {
-    querier: OnceLock<QuerierService>,
-    is_done: AtomicBool,
-}
-
-#[tonic::async_trait]
-impl Querier for Recounting {
-    type TraceStream = PartStream<TraceJobPart>;
-    type SearchStream = PartStream<SearchJobPart>;
-
-    async fn search(
-        &self,
-        request: tonic::Request<SearchJob>,
-    ) -> tonic::Result<tonic::Response<Self::SearchStream>> {
-        let job = request.get_ref();
-        let reads_days = job.search.as_ref().is_some_and(|search| search.start < NOW.0 - 48 * 60 * MINUTE);
-        if reads_days && !matches!(job.task, Some(Task::Tail(_))) && !self.is_done.load(Ordering::Relaxed) {
-            return Err(tonic::Status::out_of_range("too many spans"));
-        }
-        self.querier.get().unwrap().search(request).await
-    }
-
-    async fn trace(
-        &self,
-        request: tonic::Request<TraceJob>,
-    ) -> tonic::Result<tonic::Response<Self::TraceStream>> {
-        self.querier.get().unwrap().trace(request).await
-    }
+/// The earlier days are too large until they are recounted.
+fn refuse_earlier_days(job: &SearchJob) -> Option<tonic::Status> {
+    let reads_days = job.search.as_ref().is_some_and(|search| search.start < NOW.0 - 48 * 60 * MINUTE);
+    (reads_days && !matches!(job.task, Some(Task::Tail(_))))
+        .then(|| tonic::Status::out_of_range("too many spans"))
 }
 
 #[tokio::test]
@@ -202,16 +173,17 @@ async fn an_outage_is_sent_during_the_recount_and_a_slowdown_after_it() {
     let earlier = with_old_roles(spans()).await;
     watch_seldom(&earlier, START - UPGRADE).await;
 
-    let querier = Arc::new(Recounting::default());
+    let querier = Refusing::new(refuse_earlier_days);
     let options = Options { fake: Some(Arc::clone(&querier) as _), ..Options::default() };
     let upgraded = upgrade(&earlier, options, spans()).await;
-    querier.querier.get_or_init(|| upgraded.caller.fixture.querier.service());
+    querier.pass_on_to(&upgraded);
+    querier.refuse(true);
 
     let mut watchers = [upgraded.watcher()];
     upgraded.watch(&mut watchers, 13).await;
     assert_eq!(texts(&upgraded.messages(), "kind"), ["errors"]);
 
-    querier.is_done.store(true, Ordering::Relaxed);
+    querier.refuse(false);
     upgraded.watch(&mut watchers, 5).await;
     assert_eq!(texts(&upgraded.messages(), "kind"), ["errors", "slower"]);
 }
