@@ -16,12 +16,15 @@ ROOT = Path(__file__).resolve().parent.parent
 LICENCE_FILE = re.compile(r"licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 # Crate: the name of the library that it compiles, its licence, and the file with that.
 LIBRARIES = {
+    "aws-lc-sys": ("aws-lc", "ISC AND Apache-2.0 AND MIT AND BSD-3-Clause", "aws-lc/LICENSE"),
     "openssl-src": ("openssl", "Apache-2.0", "openssl/LICENSE.txt"),
     "libz-sys": ("zlib", "Zlib", "src/zlib/LICENSE"),
     "rdkafka-sys": ("librdkafka", "BSD-2-Clause", "librdkafka/LICENSES.txt"),
     "tikv-jemalloc-sys": ("jemalloc", "BSD-2-Clause", "jemalloc/COPYING"),
     "zstd-sys": ("zstd", "BSD-3-Clause", "zstd/LICENSE"),
 }
+# The headers that state a library's version. The other crates have it in their own version, after a plus.
+VERSION_HEADERS = {"aws-lc": "aws-lc/include/openssl/base.h", "zlib": "src/zlib/zlib.h"}
 HEADING = """\
 Vivace is licensed under Apache-2.0. It contains the software below, under the licences that follow each group.
 Those of the web page's packages are in the binary, which serves them: http://localhost:3200/assets/licenses.txt
@@ -62,9 +65,8 @@ def crates(target: str, shared: str) -> list[Component]:
         is_compiled = {"openssl-src": bool(features), "libz-sys": "libz.so" not in shared}.get(name, is_linked)
         if name in LIBRARIES and is_compiled:
             library, licence, file = LIBRARIES[name]
-            # Such crates have the library's version after a plus.
-            said = (folder / "src/zlib/zlib.h").read_text() if library == "zlib" else version
-            version = re.search(r'(?:ZLIB_VERSION "|\+(?:zstd\.)?)(\d+(?:\.\d+)+)', said)[1]
+            said = (folder / VERSION_HEADERS[library]).read_text() if library in VERSION_HEADERS else version
+            version = re.search(r'(?:(?:ZLIB_VERSION|NUMBER_STRING) "|\+(?:zstd\.)?)(\d+(?:\.\d+)+)', said)[1]
             found.append(Component("generic", library, version, licence, [folder / file]))
     return [*found, Component("generic", "rust-std", output("rustc", "--version").split()[1], "MIT OR Apache-2.0")]
 

@@ -59,7 +59,7 @@ def test_backtraces_name_functions_if_the_symbol_file_is_beside_the_binary(unpac
 def test_all_that_is_linked_is_listed_with_its_licence(unpacked: Path) -> None:
     components = json.loads((PACKAGES / f"vivace-{VERSION}-linux-{ARCHITECTURE}.cdx.json").read_text())["components"]
     names = {component["name"] for component in components}
-    assert {"tokio", "parquet", "librdkafka", "jemalloc", "zstd", "rust-std", "solid-js"} <= names
+    assert {"tokio", "parquet", "librdkafka", "jemalloc", "zstd", "aws-lc", "rust-std", "solid-js"} <= names
     assert not {"proptest", "protox", "serde_derive"} & names
     purls = [component["purl"] for component in components]
     assert len(set(purls)) == len(purls)

@@ -2,7 +2,6 @@
 //! Owns: which tokens are valid. Does not own: the provider's keys (`keys`), and what claims permit (`policy`).
 
 mod keys;
-mod signatures;
 
 use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::{Algorithm, Validation, decode, decode_header};
@@ -50,7 +49,6 @@ pub(crate) struct Tokens {
 impl Tokens {
     /// Reads the keys. A URL that does not answer is asked again later.
     pub(crate) async fn open(config: &Config) -> Result<Self, KeysError> {
-        signatures::install();
         Ok(Self {
             keys: Keys::open(&config.jwt_keys).await?,
             issuers: vec![config.jwt_issuer.clone()],
@@ -129,11 +127,11 @@ fn fault(error: &Error, faults: &Faults) -> Refusal {
 mod tests {
     use std::path::Path;
 
+    use aws_lc_rs::rand::SystemRandom;
+    use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
     use base64::Engine;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
     use jsonwebtoken::get_current_timestamp;
-    use ring::rand::SystemRandom;
-    use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
     use serde_json::{Value, json};
 
     use super::*;
@@ -144,9 +142,7 @@ mod tests {
 
     impl Provider {
         fn new() -> Self {
-            let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
-            let key = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
-            Self(EcdsaKeyPair::from_pkcs8(algorithm, key.as_ref(), &random).unwrap())
+            Self(EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).unwrap())
         }
 
         /// Its key set, with this id of the key.

@@ -3,7 +3,7 @@
 
 use std::num::NonZeroU32;
 
-use ring::pbkdf2::{PBKDF2_HMAC_SHA256, derive};
+use aws_lc_rs::pbkdf2::{PBKDF2_HMAC_SHA256, derive};
 use vivace_runtime::shown_setting;
 
 /// The path of most receivers, which their names leave out.

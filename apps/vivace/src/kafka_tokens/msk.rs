@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
+use aws_lc_rs::{digest, hmac};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use jiff::Timestamp;
 use object_store::aws::{AwsCredential, AwsCredentialProvider};
-use ring::{digest, hmac};
 use vivace_log::{Token, TokenSource};
 use vivace_model::UnixNanos;
 use vivace_runtime::BoxError;

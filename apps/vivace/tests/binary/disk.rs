@@ -4,7 +4,6 @@ use std::fs::{self, File};
 use std::time::UNIX_EPOCH;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 
 use crate::running::{Running, http, vivace};
@@ -14,7 +13,7 @@ const TRACES: u64 = 32;
 /// Sends a trace that takes 3 MiB in a block, and retries as an SDK does.
 async fn send(process: &mut Running, id: u64) {
     let mut noise = vec![0; 3 << 20];
-    SystemRandom::new().fill(&mut noise).unwrap();
+    aws_lc_rs::rand::fill(&mut noise).unwrap();
     let now = UNIX_EPOCH.elapsed().unwrap().as_nanos().to_string();
     let span = json!({
         "traceId": format!("{id:032x}"), "spanId": format!("{id:016x}"), "name": "chat",

@@ -2,13 +2,13 @@
 //! sealed, which other sites and ports cannot read. A request needs both, and the server keeps neither.
 //! A caller chooses their own key, so what is unsealed is checked like any other credential.
 
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use axum::http::HeaderMap;
 use axum::http::header::{COOKIE, ORIGIN};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use oauth2::RefreshToken;
 use reqwest::Url;
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 
 use crate::oidc::authorization::Attempt;

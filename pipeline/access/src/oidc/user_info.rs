@@ -5,13 +5,13 @@
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 
+use aws_lc_rs::digest::{SHA256, SHA384, SHA512, digest};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{Request, StatusCode};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use oauth2::{AccessToken, HttpRequest};
 use reqwest::Url;
-use ring::digest::{SHA256, SHA384, SHA512, digest};
 use serde_json::Value;
 use tokio::sync::{Mutex, Semaphore};
 use tracing::warn;

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::sleep;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::verify_server_name;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -255,13 +255,9 @@ fn connector(
     Ok((TlsConnector::from(Arc::new(config)), name))
 }
 
-/// The ciphers and key exchanges of `ring`, which has no post-quantum ones.
-#[expect(
-    deprecated,
-    reason = "its successor, aws-lc-rs, would add a second library of cryptography to the build"
-)]
+/// The ciphers and key exchanges of AWS-LC. The first choice is the post-quantum X25519MLKEM768.
 pub(crate) fn cryptography() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 /// The certificates in a file: at least one.
