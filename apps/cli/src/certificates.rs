@@ -41,12 +41,6 @@ impl Certificates {
         files.into_iter().filter_map(|(option, file)| Some((option, file.clone()?))).collect()
     }
 
-    /// The files that the TLS settings of a process name.
-    pub fn of_files(ca: Option<&Path>, certificate: Option<&Path>, key: Option<&Path>) -> Self {
-        let text = |path: Option<&Path>| path.map(|path| path.display().to_string());
-        Self { ca: text(ca), certificate: text(certificate), key: text(key), token: None }
-    }
-
     /// For a server other than Vivace.
     pub(super) fn of_other(ca: Option<String>, token: Option<Secret>) -> Self {
         Self { ca, token, ..Self::default() }

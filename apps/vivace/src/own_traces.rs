@@ -7,9 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use axum::http::{HeaderMap, Uri};
 use tonic::transport::{Channel, Endpoint};
-use vivace_cli::Certificates;
 use vivace_model::{Secret, SettingError, has_credentials, settings};
-use vivace_runtime::{ConnectReceiver, OwnTraces, OwnTracesOptions, configured_header};
+use vivace_runtime::{ClientTls, ConnectReceiver, OwnTraces, OwnTracesOptions, configured_header};
 
 use crate::tls::TlsConfig;
 use crate::version::BUILD;
@@ -62,14 +61,8 @@ impl OwnTracesConfig {
         if self.endpoint.is_empty() {
             return None;
         }
-        let (endpoint, certificates) = (
-            self.endpoint.clone(),
-            Certificates::of_files(
-                tls.ca_file.as_deref(),
-                tls.certificate_file.as_deref(),
-                tls.key_file.as_deref(),
-            ),
-        );
+        let endpoint = self.endpoint.clone();
+        let tls = tls.clone();
         Some(OwnTraces::new(OwnTracesOptions {
             service: stage.map_or_else(|| "vivace".to_owned(), |stage| format!("vivace-{stage}")),
             instance,
@@ -77,7 +70,7 @@ impl OwnTracesConfig {
             ratio: self.ratio,
             headers: self.header_map().unwrap_or_default(),
             receiver: format!("VIVACE_TRACING_ENDPOINT {}", vivace_runtime::shown_setting(&endpoint)),
-            connect: ConnectReceiver::new(move || Ok(connect(&endpoint, &certificates)?)),
+            connect: ConnectReceiver::new(move || Ok(connect(&endpoint, &tls)?)),
         }))
     }
 
@@ -95,12 +88,13 @@ impl OwnTracesConfig {
 
 /// Trusts the CAs of the system and those of our own certificates: the receiver may be a service elsewhere, or
 /// Vivace.
-fn connect(endpoint: &str, certificates: &Certificates) -> Result<Channel> {
+fn connect(endpoint: &str, tls: &TlsConfig) -> Result<Channel> {
     let mut endpoint = Endpoint::from_shared(endpoint.to_owned())?.connect_timeout(CONNECT_WAIT);
     // Pings end a connection to a lost node.
     endpoint = endpoint.http2_keep_alive_interval(CONNECT_WAIT);
     if endpoint.uri().scheme_str() == Some("https") {
-        let tls = certificates.for_grpc()?.with_enabled_roots();
+        let identity = tls.certificate_file.as_deref().zip(tls.key_file.as_deref());
+        let tls = ClientTls::read(tls.ca_file.as_deref(), identity)?.for_grpc().with_native_roots();
         endpoint = endpoint.tls_config(tls).context("VIVACE_TLS_* files cannot be used for self-tracing")?;
     }
     Ok(endpoint.connect_lazy())
@@ -149,9 +143,8 @@ mod tests {
     #[tokio::test]
     async fn certificates_are_for_https_only() {
         let missing = TlsConfig { ca_file: Some("/nowhere.pem".into()), ..TlsConfig::default() };
-        let certificates = Certificates::of_files(missing.ca_file.as_deref(), None, None);
-        assert!(connect("http://localhost:4317", &certificates).is_ok());
-        let error = connect("https://localhost:4317", &certificates).unwrap_err();
+        assert!(connect("http://localhost:4317", &missing).is_ok());
+        let error = connect("https://localhost:4317", &missing).unwrap_err();
         assert!(format!("{error:#}").contains("/nowhere.pem"), "{error:#}");
     }
 }

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{ClientConfig, NamedGroup, RootCertStore};
 use tokio_util::sync::CancellationToken;
 use tower::{Service, ServiceExt};
 use tracing::Dispatch;
@@ -181,6 +181,17 @@ async fn both_versions_of_http_are_encrypted() {
     assert!(call(&Tls::default(), server.address).await.is_err(), "plain text is refused");
     let stranger = Files::new().open(ClientCertificates::None);
     assert!(call(&stranger, server.address).await.is_err(), "it does not know the authority");
+}
+
+#[tokio::test]
+async fn the_key_exchange_is_post_quantum() {
+    let files = Files::new();
+    let server = start(&files.open(ClientCertificates::None)).await;
+
+    let stream = TcpStream::connect(server.address).await.unwrap();
+    let stream = files.client(None).connect(ServerName::try_from(STAGE).unwrap(), stream).await.unwrap();
+    let group = stream.get_ref().1.negotiated_key_exchange_group().unwrap();
+    assert_eq!(group.name(), NamedGroup::X25519MLKEM768);
 }
 
 #[tokio::test]
