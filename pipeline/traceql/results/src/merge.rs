@@ -16,6 +16,7 @@ pub use top_rows::{SpanRow, TopRows};
 pub(crate) use top_traces::TopTraces;
 
 use vivace_proto::internal::{FoundTrace, FoundTraces};
+use vivace_traceql_evaluation::TraceOrder;
 
 /// Spare traces beyond the limit; at least this many. A later fragment may show that a trace started earlier than its
 /// first fragment did. Then a spare trace may take its place.

@@ -26,11 +26,10 @@ impl Lists {
     }
 
     /// Calls `take` with each value that a stored value is.
-    pub(crate) fn each<'a>(
-        self,
-        value: AnyValue<'a>,
-        take: &mut impl FnMut(Value<'a>),
-    ) -> Result<(), ValueError> {
+    ///
+    /// # Errors
+    /// If the stored value is malformed.
+    pub fn each<'a>(self, value: AnyValue<'a>, take: &mut impl FnMut(Value<'a>)) -> Result<(), ValueError> {
         match (self, value) {
             (Self::Elements, AnyValue::Array(list)) => elements(list, take),
             (Self::WholeAndTexts, AnyValue::Array(list)) => {

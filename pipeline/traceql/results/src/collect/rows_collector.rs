@@ -6,11 +6,10 @@ use std::sync::Arc;
 use arrow::datatypes::TimestampNanosecondType;
 use vivace_model::schema::{SPAN_ID, START_TIME, TRACE_ID};
 use vivace_proto::internal::{FoundRow, FoundRows, RowsKind};
-use vivace_traceql_evaluation::{EvalError, Lists, Selector, Spans};
+use vivace_traceql_evaluation::{EvalError, LabelKey, Lists, Selector, Spans};
 use vivace_traceql_syntax::ast::{Attribute, Target};
 
 use super::batch::{Batch, missing, numbers};
-use super::labels::LabelKey;
 use super::needed_rows::NeededRows;
 use crate::GroupLimit;
 use crate::merge::{Rank, SpanRow, TopRows, rank_of};

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use arrow::array::{Array, RecordBatch};
 use vivace_model::schema::{SPAN_ID, TRACE_ID};
 use vivace_proto::internal::{FoundSeries, Label, PartialSeries};
-use vivace_traceql_evaluation::{EvalError, Grid, SamplingUnit, Selector, Spans};
+use vivace_traceql_evaluation::{EvalError, Grid, LabelKey, SamplingUnit, Selector, Spans};
 use vivace_traceql_syntax::ast::{Attribute, MetricsFunction};
 
 use self::compare::CompareCollector;
@@ -35,7 +35,6 @@ use self::counter::{Counter, Labels};
 use self::exemplars::RankedExemplar;
 use self::weights::Weigher;
 use super::Batch;
-use super::labels::LabelKey;
 use crate::trace_weights::TraceWeights;
 
 /// Label with the upper edge of a bucket.

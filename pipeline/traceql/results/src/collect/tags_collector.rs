@@ -7,11 +7,10 @@ use arrow::datatypes::{Int8Type, Int32Type};
 use hashbrown::HashSet;
 use vivace_model::schema::{AttributeScope, EVENTS, LINKS, value_type};
 use vivace_proto::internal::FoundTags;
-use vivace_traceql_evaluation::{ColumnVector, EvalError, Lists, Value, Values};
+use vivace_traceql_evaluation::{ColumnVector, EvalError, LabelKey, Lists, Value, Values};
 use vivace_traceql_syntax::ast::{Attribute, Kind, Status};
 
 use super::batch::{Batch, missing, mistyped};
-use super::labels::LabelKey;
 use crate::merge::{TAG_SCOPES, TagSets};
 
 /// Collects names or values.

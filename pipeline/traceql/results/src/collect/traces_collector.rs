@@ -8,11 +8,12 @@ use arrow::datatypes::{Int32Type, TimestampNanosecondType};
 use vivace_model::UnixNanos;
 use vivace_model::schema::{NESTED_SET_LEFT, START_TIME};
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, FoundTraces, Label};
-use vivace_traceql_evaluation::{EvalError, Lists, ScanPlan, Selected, Selector, Spans, TraceOrder, Values};
+use vivace_traceql_evaluation::{
+    EvalError, LabelKey, Lists, ScanPlan, Selected, Selector, Spans, TraceOrder, Values,
+};
 use vivace_traceql_syntax::ast::{Attribute, Literal};
 
 use super::batch::{Batch, numbers};
-use super::labels::LabelKey;
 use super::span_times::SpanTimes;
 use super::summaries_collector::SummaryColumns;
 use crate::merge::TopTraces;
