@@ -129,10 +129,6 @@ impl InputRows {
         Ok(source)
     }
 
-    pub(super) const fn rows(&self) -> usize {
-        self.rows
-    }
-
     /// All its rows, for a window.
     pub(super) fn all(self) -> InputRange {
         let rows = 0..self.rows;
