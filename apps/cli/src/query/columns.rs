@@ -233,7 +233,7 @@ async fn fetch(
     });
     // A list shows its health checks, and a query that mentions them has made its own choice.
     let counts_health_checks =
-        rows == "groups" && !table.rows.is_empty() && !names_health_checks(&query.traceql);
+        rows == "groups" && !table.rows.is_empty() && !names_health_checks(query.traceql);
     let health_checks = counts_health_checks
         .then(|| format!("the numbers include health checks: {HOW_TO_HIDE_HEALTH_CHECKS}"));
 
