@@ -148,7 +148,7 @@ impl PipelineSums {
         match self.output {
             Output::Folded(Fold::Count) => Detail::Counts,
             Output::Folded(_) => Detail::Durations,
-            Output::Sketches { .. } | Output::Buckets => Detail::Sketches,
+            Output::Sketches | Output::Buckets => Detail::Sketches,
         }
     }
 
@@ -290,7 +290,7 @@ impl PipelineSums {
             }
             Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
             Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
-            Output::Sketches { .. } | Output::Buckets => {
+            Output::Sketches | Output::Buckets => {
                 self.bytes -= self.output.bytes_of(&step.sketch);
                 step.sketch.add_cell(rollup, index, count_per_span, &mut self.bins);
                 self.bytes += self.output.bytes_of(&step.sketch);
@@ -308,7 +308,7 @@ impl PipelineSums {
             // An exemplar has no self time. Without a value it is drawn on its series.
             Output::Folded(_) if self.sums_self_times => f64::NAN,
             Output::Folded(_) => span.duration as f64,
-            Output::Sketches { .. } | Output::Buckets => buckets::TIME_MIN.max(span.duration as f64),
+            Output::Sketches | Output::Buckets => buckets::TIME_MIN.max(span.duration as f64),
         };
         let exemplar = Exemplar {
             trace_id: span.trace_id.to_vec(),

@@ -10,8 +10,8 @@ use super::labels::{META_TYPE, RESERVED_PREFIX, is_nil};
 use super::response::{SeriesMap, TempoSeries, is_same_count, total};
 use super::subquery::{Subquery, presence_filter};
 use crate::remote::call::Call;
-use crate::remote::error::{RemoteError, clipped};
 use crate::remote::ranges::Subrange;
+use crate::remote_error::{RemoteError, clipped};
 
 /// A series of the type `baseline` counts one value of an attribute, and one of `baseline_total` all its values. The
 /// same goes for `selection`.

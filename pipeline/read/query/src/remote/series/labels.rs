@@ -7,8 +7,8 @@ use vivace_proto::internal::label_value::Value;
 use vivace_traceql_syntax::ast::Attribute;
 
 use super::subquery::Subquery;
-use crate::remote::error::RemoteError;
 use crate::remote::messages::{label, typed_value};
+use crate::remote_error::RemoteError;
 
 /// The names of labels that are no attributes begin with this.
 pub(super) const RESERVED_PREFIX: &str = "__";

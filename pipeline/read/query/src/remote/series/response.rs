@@ -15,9 +15,9 @@ use vivace_proto::internal::{Exemplar, Label};
 
 use super::subquery::Subquery;
 use crate::remote::call::{Call, RequestKind};
-use crate::remote::error::{RemoteError, clipped};
 use crate::remote::messages::{SPAN_ID_BYTES, TRACE_ID_BYTES, parse_id};
 use crate::remote::ranges::Subrange;
+use crate::remote_error::{RemoteError, clipped};
 
 /// Weighted counts have rounding errors, so less than half a span counts as none.
 pub(super) const COUNT_TOLERANCE: f64 = 0.5;
