@@ -220,7 +220,7 @@ async fn check(archive: &Path, receiver: u16) {
 
     // A redaction merges the release's block into a new one. Only counts and lists of values have that trace.
     redact(archive, data.path());
-    assert_eq!(versions(data.path()), BTreeSet::from([b'3']));
+    assert_eq!(versions(data.path()), BTreeSet::from(*b"3"));
     audit(archive, data.path());
     let process = Running::start(&mut vivace(data.path())).await;
     for route in ["/api/v2/traces/", "/api/search"] {
