@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -85,13 +85,14 @@ impl DigestFolder {
                 continue;
             }
 
-            let listed = store.list(Some(&folder)).try_collect::<Vec<_>>().await;
-            for file in listed.map_err(|error| DigestError::store(&folder, error))? {
-                let path = file.location;
-                if id_of_file(&path).is_some() || path.filename() == Some(CATALOG_FILE) {
-                    store.delete(&path).await.map_err(|error| DigestError::store(&path, error))?;
-                }
-            }
+            let store_error = |error| DigestError::store(&folder, error);
+            let mut files: Vec<_> = store.list(Some(&folder)).try_collect().await.map_err(store_error)?;
+            files.retain(|file| is_digest_or_catalog(&file.location));
+
+            // Merges wait meanwhile, so the files go in batches.
+            let paths: Vec<_> = files.into_iter().map(|file| Ok(file.location)).collect();
+            let deleted = store.delete_stream(stream::iter(paths).boxed());
+            deleted.try_collect::<Vec<_>>().await.map_err(store_error)?;
         }
         Ok(())
     }
@@ -231,6 +232,10 @@ fn tenant_of_folder(folder: &Path) -> Option<TenantId> {
     let encoded = folder.filename()?.strip_prefix("tenant=")?;
     // No other character of a tenant is percent-encoded.
     encoded.replace("%2A", "*").parse().ok()
+}
+
+fn is_digest_or_catalog(file: &Path) -> bool {
+    id_of_file(file).is_some() || file.filename() == Some(CATALOG_FILE)
 }
 
 /// None if the file is not a digest.
