@@ -93,7 +93,7 @@ impl OwnTraces {
                 KeyValue::new("service.version", version),
             ])
             .build();
-        let sender = Sender { spans, resource, headers, receiver, connect, lost: lost.clone() };
+        let sender = Sender::new(spans, resource, headers, receiver, connect, lost.clone());
         Self { tracer: tracer(queue, ratio), lost, sender }
     }
 

@@ -1,13 +1,14 @@
-//! Sends own spans in batches, through the OTLP exporter of OpenTelemetry, which also retries.
-//! Owns: batches, and counting what is lost. Does not own: connecting (the caller), the queue.
-//! The SDK's batch processor would add an unsupervised thread, and does not tell how many spans it drops.
+//! Sends own spans in batches, through the OTLP exporter of OpenTelemetry.
+//! Owns: batches, retries, and counting what is lost. Does not own: connecting (the caller), the queue.
+//! The SDK's batch processor would add an unsupervised thread, and does not tell how many spans it drops. The
+//! exporter's own retries report no failed attempt, and read no renewed certificate.
 //! Guarantee: a receiver that is down delays a shutdown by [`LAST_WAIT`] at most.
 
+use std::fmt;
 use std::time::Duration;
-use std::{fmt, mem};
 
 use axum::http::HeaderMap;
-use opentelemetry_otlp::{Compression, SpanExporter, WithExportConfig, WithTonicConfig};
+use opentelemetry_otlp::{Compression, RetryPolicy, SpanExporter, WithExportConfig, WithTonicConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
 use prometheus_client::metrics::counter::Counter;
@@ -23,10 +24,14 @@ use crate::{BoxError, Dependency};
 
 /// Spans in one request.
 const BATCH_SPANS_MAX: usize = 512;
-/// Pause after a batch that was not full.
+/// How long a span waits for its batch to fill.
 const BATCH_WAIT: Duration = Duration::from_secs(5);
-/// Longest wait for an acknowledgement, retries included.
+/// Longest wait for an acknowledgement.
 const REQUEST_WAIT: Duration = Duration::from_secs(10);
+/// Pause after a failure.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Failures in a row after which a batch is lost. Meanwhile, other spans wait in the queue.
+const FAILURES_MAX: u32 = 10;
 /// Time for the last spans at shutdown.
 const LAST_WAIT: Duration = Duration::from_secs(2);
 
@@ -58,61 +63,87 @@ struct NotSent {
 #[derive(Debug)]
 pub(super) struct Sender {
     pub(super) spans: mpsc::Receiver<SpanData>,
-    pub(super) resource: Resource,
-    pub(super) headers: HeaderMap,
+    /// Spans that were not acknowledged yet.
+    batch: Vec<SpanData>,
+    resource: Resource,
+    headers: HeaderMap,
     /// The receiver's name in errors.
-    pub(super) receiver: String,
-    pub(super) connect: ConnectReceiver,
-    pub(super) lost: Counter,
+    receiver: String,
+    connect: ConnectReceiver,
+    /// The exporter of the last request, if that has succeeded.
+    exporter: Option<SpanExporter>,
+    lost: Counter,
 }
 
 impl Sender {
-    /// Sends spans until `stop`, then those that are left, as far as the receiver takes them at once.
-    pub(super) async fn run(mut self, receiver: Dependency, stop: CancellationToken) {
-        stop.run_until_cancelled(self.send_all(&receiver, BATCH_WAIT)).await;
-        self.spans.close();
-        drop(timeout(LAST_WAIT, self.send_all(&receiver, Duration::ZERO)).await);
+    pub(super) const fn new(
+        spans: mpsc::Receiver<SpanData>,
+        resource: Resource,
+        headers: HeaderMap,
+        receiver: String,
+        connect: ConnectReceiver,
+        lost: Counter,
+    ) -> Self {
+        Self { spans, batch: Vec::new(), resource, headers, receiver, connect, exporter: None, lost }
     }
 
-    async fn send_all(&mut self, receiver: &Dependency, pause: Duration) {
-        let mut exporter = None;
-        let mut batch = Vec::new();
+    /// Sends spans until `stop`, then those that are left, as far as the receiver takes them at once.
+    pub(super) async fn run(mut self, receiver: Dependency, stop: CancellationToken) {
+        stop.run_until_cancelled(self.send_all(&receiver)).await;
+        self.spans.close();
+        let last = async { while self.collect().await && self.send().await.is_ok() {} };
+        drop(timeout(LAST_WAIT, last).await);
+    }
 
-        while let count @ 1.. = self.spans.recv_many(&mut batch, BATCH_SPANS_MAX).await {
-            match self.send(exporter.take(), mem::take(&mut batch)).await {
-                Ok(working) => {
-                    exporter = Some(working);
+    async fn send_all(&mut self, receiver: &Dependency) {
+        while self.collect().await {
+            for _ in 0..FAILURES_MAX {
+                let Err(source) = self.send().await else {
                     receiver.answered();
-                }
-                Err(source) => {
-                    self.lost.inc_by(count as u64);
-                    receiver.failed(&NotSent { receiver: self.receiver.clone(), source });
-                }
+                    break;
+                };
+                receiver.failed(&NotSent { receiver: self.receiver.clone(), source });
+                sleep(RETRY_PAUSE).await;
             }
-            if count < BATCH_SPANS_MAX {
-                sleep(pause).await;
-            }
+
+            self.lost.inc_by(self.batch.len() as u64);
+            self.batch.clear();
         }
     }
 
-    /// Returns the exporter that has sent the batch.
-    async fn send(
-        &self,
-        exporter: Option<SpanExporter>,
-        batch: Vec<SpanData>,
-    ) -> Result<SpanExporter, BoxError> {
-        let exporter = exporter.map_or_else(|| self.exporter(), Ok)?;
-        timeout(REQUEST_WAIT, exporter.export(batch)).await??;
-        Ok(exporter)
+    /// Waits for a span, and then for others that come soon. False if none will come any more.
+    async fn collect(&mut self) -> bool {
+        if self.batch.is_empty() && !self.receive().await {
+            return false;
+        }
+        let fill = async { while self.receive().await {} };
+        drop(timeout(BATCH_WAIT, fill).await);
+        true
+    }
+
+    /// Moves spans from the queue into the batch. False if the batch is full, or no span will come any more.
+    async fn receive(&mut self) -> bool {
+        let room = BATCH_SPANS_MAX - self.batch.len();
+        self.spans.recv_many(&mut self.batch, room).await > 0
+    }
+
+    /// Sends the batch, which stays if that fails.
+    async fn send(&mut self) -> Result<(), BoxError> {
+        let exporter = self.exporter.take().map_or_else(|| self.new_exporter(), Ok)?;
+        timeout(REQUEST_WAIT, exporter.export(self.batch.clone())).await??;
+        self.batch.clear();
+        self.exporter = Some(exporter);
+        Ok(())
     }
 
     /// It takes nothing from the variables `OTEL_EXPORTER_OTLP_*`, which `vivace config` would not show.
-    fn exporter(&self) -> Result<SpanExporter, BoxError> {
+    fn new_exporter(&self) -> Result<SpanExporter, BoxError> {
         let headers = MetadataMap::from_headers(self.headers.clone());
         let mut exporter = SpanExporter::builder()
             .with_tonic()
             .with_channel((self.connect.0)()?)
             .with_timeout(REQUEST_WAIT)
+            .with_retry_policy(RetryPolicy::disabled())
             .with_compression(Compression::Gzip)
             .with_interceptor(move |mut request: Request<()>| {
                 *request.metadata_mut() = headers.clone();

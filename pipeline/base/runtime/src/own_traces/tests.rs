@@ -157,6 +157,34 @@ async fn a_receiver_that_takes_no_spans_is_named_with_its_setting() {
     assert!(said.ends_with("nobody is there"), "{said}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_batch_leaves_once_it_is_full_and_outlasts_a_short_outage() {
+    let traces = own_traces(1.0, to_nobody());
+    let _recording = record(&traces);
+    let lost = traces.lost.clone();
+    let check = Readiness::default().dependency("receiver");
+    let receiver = Dependency::new("receiver", "receiver", check, &mut Registry::default());
+
+    let steps = async {
+        for (requests, is_sent) in [(1, false), (511, true)] {
+            for _ in 0..requests {
+                info_span!("request", otel.kind = "server").in_scope(|| ());
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(receiver.is_failing(), is_sent, "after {requests} more spans");
+        }
+
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(lost.get(), 0);
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(lost.get(), 512);
+    };
+    tokio::select! {
+        ended = traces.run(receiver.clone(), CancellationToken::new()) => panic!("it ended: {ended:?}"),
+        () = steps => {}
+    }
+}
+
 /// A receiver that passes on what it gets.
 struct Receiver(mpsc::Sender<tonic::Request<ExportTraceServiceRequest>>);
 
