@@ -94,7 +94,7 @@ fn connect(endpoint: &str, tls: &TlsConfig) -> Result<Channel> {
     endpoint = endpoint.http2_keep_alive_interval(CONNECT_WAIT);
     if endpoint.uri().scheme_str() == Some("https") {
         let identity = tls.certificate_file.as_deref().zip(tls.key_file.as_deref());
-        let tls = ClientTls::read(tls.ca_file.as_deref(), identity)?.for_grpc().with_native_roots();
+        let tls = ClientTls::read(tls.ca_file.as_deref(), identity)?.with_system_cas().for_grpc();
         endpoint = endpoint.tls_config(tls).context("VIVACE_TLS_* files cannot be used for self-tracing")?;
     }
     Ok(endpoint.connect_lazy())

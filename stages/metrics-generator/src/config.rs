@@ -32,7 +32,7 @@ settings! {
         remote_write_password: Secret = Secret::default(),
         /// Sign requests for Amazon Managed Service for Prometheus in this region, with the same credentials as S3.
         remote_write_aws_region: String = String::new(),
-        /// CA certificates (PEM) that verify the receivers. Empty: the system's CAs.
+        /// CA certificates (PEM) to trust besides the system's.
         remote_write_ca_file: PathBuf = PathBuf::new(),
         /// Client certificate (PEM).
         remote_write_certificate_file: PathBuf = PathBuf::new(),

@@ -1,6 +1,6 @@
 //! TLS of an HTTP or gRPC client: the CAs that it trusts, and the certificate that it presents.
 //! Owns: reading and checking these files. Does not own: when they are reloaded, and calls between stages (`tls`).
-//! Guarantee: a CA file replaces the system's CAs, so no public CA can vouch for a private server.
+//! Guarantee: a CA file replaces the system's CAs, unless the caller asks for both.
 
 use std::fmt;
 use std::path::Path;
@@ -17,6 +17,7 @@ use crate::{WatchedError, read_file};
 pub struct ClientTls {
     /// PEM with at least one certificate.
     cas: Option<String>,
+    keeps_system_cas: bool,
     identity: Option<Identity>,
 }
 
@@ -39,7 +40,13 @@ impl ClientTls {
     ) -> Result<Self, WatchedError> {
         let cas = ca_file.map(read_certificates).transpose()?.map(|(pem, _)| pem);
         let identity = certificate_and_key.map(|(certificate, key)| Identity::read(certificate, key));
-        Ok(Self { cas, identity: identity.transpose()? })
+        Ok(Self { cas, keeps_system_cas: false, identity: identity.transpose()? })
+    }
+
+    /// Trusts the system's CAs, too. It serves a CA file that is meant for only some of the servers.
+    #[must_use]
+    pub fn with_system_cas(self) -> Self {
+        Self { keeps_system_cas: true, ..self }
     }
 
     /// Configures an HTTP client.
@@ -48,7 +55,9 @@ impl ClientTls {
     /// If reqwest refuses a certificate or the key.
     pub fn for_http(&self, mut client: ClientBuilder) -> reqwest::Result<ClientBuilder> {
         if let Some(cas) = &self.cas {
-            client = client.tls_certs_only(reqwest::Certificate::from_pem_bundle(cas.as_bytes())?);
+            let cas = reqwest::Certificate::from_pem_bundle(cas.as_bytes())?;
+            client =
+                if self.keeps_system_cas { client.tls_certs_merge(cas) } else { client.tls_certs_only(cas) };
         }
         if let Some(Identity { chain, key }) = &self.identity {
             client = client.identity(reqwest::Identity::from_pkcs8_pem(chain.as_bytes(), key)?);
@@ -59,16 +68,17 @@ impl ClientTls {
     /// The configuration of a gRPC client.
     #[must_use]
     pub fn for_grpc(&self) -> ClientTlsConfig {
-        let config = match &self.cas {
-            Some(cas) => ClientTlsConfig::new().ca_certificate(tonic::transport::Certificate::from_pem(cas)),
-            None => ClientTlsConfig::new().with_native_roots(),
-        };
-        match &self.identity {
-            Some(Identity { chain, key }) => {
-                config.identity(tonic::transport::Identity::from_pem(chain, key))
-            }
-            None => config,
+        let mut config = ClientTlsConfig::new();
+        if self.keeps_system_cas || self.cas.is_none() {
+            config = config.with_native_roots();
         }
+        if let Some(cas) = &self.cas {
+            config = config.ca_certificate(tonic::transport::Certificate::from_pem(cas));
+        }
+        if let Some(Identity { chain, key }) = &self.identity {
+            config = config.identity(tonic::transport::Identity::from_pem(chain, key));
+        }
+        config
     }
 }
 

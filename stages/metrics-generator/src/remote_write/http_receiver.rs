@@ -96,7 +96,7 @@ fn certified_client(
             .certificate_files
             .as_ref()
             .map(|(certificate, key)| (certificate.as_path(), key.as_path()));
-        let tls = ClientTls::read(target.ca_file.as_deref(), identity)?;
+        let tls = ClientTls::read(target.ca_file.as_deref(), identity)?.with_system_cas();
 
         let mut newest = newest.lock();
         if let Some(known) = newest.as_ref().filter(|known| known.tls == tls) {

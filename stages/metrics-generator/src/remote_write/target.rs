@@ -26,7 +26,7 @@ pub(crate) struct TargetConfig {
     pub(crate) password: Secret,
     /// Signs requests for Amazon in this region, unless it is empty.
     pub(crate) aws_region: String,
-    /// Certificates in PEM format that are trusted instead of those of the system.
+    /// Certificates in PEM format that are trusted beside those of the system.
     pub(crate) ca_file: Option<PathBuf>,
     /// Certificate and key, in PEM format, that prove who sends.
     pub(crate) certificate_files: Option<(PathBuf, PathBuf)>,
