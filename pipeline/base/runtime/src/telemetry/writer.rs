@@ -1,6 +1,6 @@
 //! Writes log lines on a thread of its own, so that logging never waits for the reader of stderr.
 //! Owns: the bound of the queue, the metric of lost lines, and removing secrets. Does not own: what lines look like.
-//! Guarantee: if nobody reads stderr, the process goes on and can end. Lost lines are counted.
+//! Guarantee: if nobody reads stderr, the process goes on and can end. Lines that do not fit are counted.
 
 use std::io::{self, Write};
 use std::sync::mpsc::sync_channel;
