@@ -69,7 +69,6 @@ const TANGLED_FOLDERS: &[&str] = &[
     "pipeline/base/runtime: admin server",
     "pipeline/insights/endpoint: api error request",
     "pipeline/insights/incidents: answers changes records",
-    "pipeline/traceql/results: collect packed_sketch",
     "stages/distributor: intake shards",
 ];
 

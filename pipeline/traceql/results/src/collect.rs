@@ -18,6 +18,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use vivace_model::{UnixNanos, WorkBudget};
 use vivace_proto::internal::search_job_part::Found;
+use vivace_traceql_evaluation::{EvalError, PlanKind, ScanPlan, Selected, Spans};
 
 pub use self::batch::Batch;
 use self::draw_collector::DrawCollector;
@@ -25,8 +26,6 @@ pub use self::needed_rows::NeededRows;
 use self::rows_collector::RowsCollector;
 use self::series::SeriesCollector;
 pub use self::span_times::SpanTimes;
-use vivace_traceql_evaluation::{EvalError, PlanKind, ScanPlan, Selected, Spans};
-
 use self::summaries_collector::SummariesCollector;
 use self::tags_collector::TagsCollector;
 use self::traces_collector::TracesCollector;

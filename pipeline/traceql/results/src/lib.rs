@@ -24,11 +24,11 @@ mod merge;
 mod merge_equal;
 mod packed_sketch;
 pub mod rollup;
+mod sketch;
 mod sort_key;
 mod trace_weights;
 
 pub use collect::series::compare::FACET_VALUES_MAX;
-pub use collect::series::sketch::quantile;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use finish::{
     Accuracy, Extent, FinishOptions, Finished, LargeTraces, Margin, Omissions, OrdinaryTraces, RawSeries,
@@ -39,5 +39,6 @@ pub use local_days::{LocalDays, Run};
 pub use merge::{SpanRow, TagsMerger, TopRows, TracesMerger, merge_summary, stand_in_for_root};
 pub use merge_equal::merge_equal;
 pub use packed_sketch::PackedSketch;
+pub use sketch::quantile;
 pub use sort_key::SortKey;
 pub use trace_weights::{RareFragment, TraceWeights};

@@ -6,14 +6,14 @@
 use prost::encoding::{decode_varint, encode_varint};
 use vivace_proto::internal::PartialSeries;
 
-use crate::collect::series::sketch::Cell;
+use crate::sketch::Cell;
 
 /// Runs are not joined for fewer bytes.
 const JOIN_BYTES_MIN: usize = 32;
 /// Maximum slots per cell for adding up cells in a dense array. Sparser cells are sorted instead.
 const PLACES_PER_CELL_MAX: usize = 8;
 
-/// How often each [rounded](crate::collect::series::sketch) value occurs.
+/// How often each [rounded](crate::sketch) value occurs.
 #[derive(Clone, Debug, Default)]
 pub struct PackedSketch {
     bytes: Vec<u8>,

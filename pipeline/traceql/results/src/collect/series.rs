@@ -15,7 +15,7 @@ mod measured_values;
 mod moments;
 mod overflow_list;
 pub(crate) mod series_ids;
-pub(crate) mod sketch;
+mod sketch_table;
 mod weights;
 
 #[cfg(test)]

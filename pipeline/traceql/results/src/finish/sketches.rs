@@ -7,8 +7,8 @@ use vivace_traceql_evaluation::{EvalError, Grid};
 
 use super::steps::Steps;
 use crate::collect::series::interval_table::Fold;
-use crate::collect::series::sketch::{Cell, quantile};
 use crate::packed_sketch::{PackedSketch, pack, unpack};
+use crate::sketch::{Cell, quantile};
 
 /// A sketch for each interval.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use prost::encoding::{decode_varint, encode_varint};
 
 use super::{Durations, Rollup};
 use crate::PackedSketch;
-use crate::collect::series::sketch::DROPPED_BITS;
+use crate::sketch::DROPPED_BITS;
 
 /// The values of a sketch from one power of two to the next.
 const VALUES: usize = 32;
@@ -169,7 +169,8 @@ pub(super) const fn bucket(bin: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collect::series::{buckets, sketch};
+    use crate::collect::series::buckets;
+    use crate::sketch;
 
     #[test]
     fn a_sketch_and_the_bounds_of_its_cell_have_each_duration_once() {

@@ -12,11 +12,12 @@ use super::interval_table::IntervalTable;
 use super::measure::Measure;
 use super::moments::{MomentTable, SampledSpan};
 use super::series_ids::{PairIds, SeriesIds};
-use super::sketch::{Cell, SketchTable};
+use super::sketch_table::SketchTable;
 use super::weights::RowWeights;
 use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
 use crate::Batch;
 use crate::packed_sketch::pack;
+use crate::sketch::Cell;
 
 /// Maximum number of cells of a pipeline: 128 MiB, or twice that with values.
 const CELLS_MAX: usize = 1 << 24;

@@ -6,8 +6,8 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 use vivace_proto::internal::{Moments, PartialSeries};
 
-use super::sketch::Cell;
 use super::weights::SampledTrace;
+use crate::sketch::Cell;
 
 /// The moments of all series of a job, by slot and cell.
 #[derive(Debug)]
