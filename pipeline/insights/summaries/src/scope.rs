@@ -140,9 +140,7 @@ impl Scope {
             Box::pin(analysis(scope)).await
         };
         let value = self.engine.as_one_query(&self.caller, name, admitted).await?;
-        if self.met_other_version.swap(false, Ordering::Relaxed) {
-            return Err(QueryError::OtherVersion);
-        }
+        self.require_own_version()?;
 
         // The answer takes the notes, but callers may still ask whether it is extrapolated.
         let empty_notes = QueryResult::new(self.is_extrapolated());
@@ -152,6 +150,14 @@ impl Scope {
             self.engine.note_expired_time(&self.caller, &self.range, &mut notes);
         }
         Ok(notes.map(|_| value))
+    }
+
+    /// Fails if an [optional](Self::optional) part has found only queriers of another version since the last call.
+    pub fn require_own_version(&self) -> Result<(), QueryError> {
+        if self.met_other_version.swap(false, Ordering::Relaxed) {
+            return Err(QueryError::OtherVersion);
+        }
+        Ok(())
     }
 
     /// Whether the numbers of the analysis are estimates, because some spans stood for others.
@@ -224,7 +230,11 @@ impl Scope {
     /// Vivace's own spans of a time, in all environments, for a look whose warnings are not those of the answer.
     pub fn apart(&self, range: Range<UnixNanos>) -> Self {
         let scope = Self::new(&self.engine, &self.caller.without_remote(), range).estimating(true);
-        Self { extensions: Arc::clone(&self.extensions), ..scope }
+        Self {
+            extensions: Arc::clone(&self.extensions),
+            met_other_version: Arc::clone(&self.met_other_version),
+            ..scope
+        }
     }
 
     /// The same answer, from Vivace's own spans alone.

@@ -162,7 +162,7 @@ async fn search(
     replayed.retain(is_shown);
     replayed.extend(Box::pin(search.replay_cut_records(&mut records)).await);
     Box::pin(details::add(&all, &mut replayed)).await;
-    Box::pin(ignores::mark(&all, &mut replayed, &search.recorded.answers)).await?;
+    Box::pin(ignores::mark(&all, &mut replayed, &search.recorded.answers)).await;
     scope.note_warnings_of(&all);
 
     replayed.extend(records);

@@ -54,14 +54,9 @@ pub async fn error_levels(scope: Scope, of: &AnswerScope, kind: &str) -> Result<
 }
 
 /// Gives each incident the answers whose errors account for it, as long as there is time.
-/// It fails only while queriers have another version, because each upgrade would otherwise send the ignored errors.
-pub(super) async fn mark(
-    scope: &Scope,
-    incidents: &mut [Incident],
-    answers: &[IncidentAnswer],
-) -> Result<(), QueryError> {
+pub(super) async fn mark(scope: &Scope, incidents: &mut [Incident], answers: &[IncidentAnswer]) {
     if scope.caller.is_masked() {
-        return Ok(());
+        return;
     }
 
     // Only stored spans are evidence, whatever they stand for.
@@ -72,15 +67,12 @@ pub(super) async fn mark(
         for incident in incidents {
             match Box::pin(accounting_for(scope, incident, answers)).await {
                 Ok(ids) => incident.ignored_by = ids,
-                Err(error @ QueryError::OtherVersion) => return Ok(Some(error)),
                 Err(error) => outcome = Err(error),
             }
         }
-        outcome.map(|()| None)
+        outcome
     };
-    let refusal =
-        scope.optional("some incidents are not muted, although their errors may be ignored", mark_all).await;
-    refusal.flatten().map_or(Ok(()), Err)
+    scope.optional("some incidents are not muted, although their errors may be ignored", mark_all).await;
 }
 
 /// The ids of the answers that ignore the errors of an incident's last minutes; none if it has further trouble.

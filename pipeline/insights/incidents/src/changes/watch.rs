@@ -330,7 +330,8 @@ impl Watch {
         incidents.extend(reader.advance(&mut present, until, &normals).await?);
         incidents.extend(present.open().filter(|incident| reader.is_credible(incident)).cloned());
 
-        Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await?;
+        Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await;
+        require_complete(scope)?;
 
         if origin.is_some() {
             let points: u64 = hours.points(1).range(judged.start..).map(|(_, points)| points).sum();
@@ -370,9 +371,9 @@ impl Watch {
         answers: &[IncidentAnswer],
         upgrade: Option<&Upgrade>,
         now: Minute,
-    ) -> Result<(), QueryError> {
+    ) {
         details::add(scope, incidents).await;
-        Box::pin(ignores::mark(scope, incidents, answers)).await?;
+        Box::pin(ignores::mark(scope, incidents, answers)).await;
         for Omission { loss, cause, .. } in scope.warnings().omitted {
             warn!(tenant = %self.caller.tenants()[0], loss, cause, "a look for incidents is incomplete");
         }
@@ -380,7 +381,6 @@ impl Watch {
         for incident in incidents {
             incident.is_withheld = upgrade.is_some_and(|upgrade| upgrade.withholds(incident, now));
         }
-        Ok(())
     }
 
     /// Where a round begins without a checkpoint; none if it goes on from the stored one.
@@ -454,13 +454,14 @@ impl Watch {
     }
 }
 
-/// Spans that cannot be read for now would look like silent services.
+/// Spans that cannot be read for now would look like silent services. If an optional part has met another version, its
+/// incidents would lack their details, and those of ignored errors would be sent.
 fn require_complete(scope: &Scope) -> Result<(), QueryError> {
     let warnings = scope.warnings();
     if warnings.without_log || warnings.other_topic {
         return warnings.require_complete();
     }
-    Ok(())
+    scope.require_own_version()
 }
 
 impl From<&QueryError> for StallCause {
