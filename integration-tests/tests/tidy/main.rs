@@ -66,7 +66,6 @@ const TANGLED_FOLDERS: &[&str] = &[
     "pipeline/access: config jwt oidc policy",
     "pipeline/access: guard login",
     "pipeline/admin/operate: admin_error audit backup installation log_purge quotes readmit redact replay tally",
-    "pipeline/base/runtime: admin server",
     "pipeline/insights/endpoint: api error request",
     "pipeline/insights/incidents: answers changes records",
     "stages/distributor: intake shards",

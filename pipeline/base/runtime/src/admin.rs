@@ -14,7 +14,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
 use crate::process_metrics::ProcessCollector;
-use crate::{Anonymous, BuildInfo, Readiness};
+use crate::{BuildInfo, Readiness};
 
 /// Where all metrics of the process are registered.
 pub type SharedRegistry = Arc<Mutex<Registry>>;
@@ -35,6 +35,11 @@ pub struct AdminState {
     /// The body of `/status/config`.
     pub settings: Arc<str>,
 }
+
+/// Marks a request that was admitted without authentication: the response may only say that the process is there, and
+/// whether it is ready.
+#[derive(Clone, Copy, Debug)]
+pub struct Anonymous;
 
 /// A registry with the metrics of the process and `vivace_build_info` in it.
 #[must_use]

@@ -29,7 +29,8 @@ mod watched;
 mod yaml;
 
 pub use admin::{
-    AdminState, SharedRegistry, admin_router, health_router, is_health_probe, metrics_page, new_registry,
+    AdminState, Anonymous, SharedRegistry, admin_router, health_router, is_health_probe, metrics_page,
+    new_registry,
 };
 pub use build_info::BuildInfo;
 pub use call_context::{context_of_request, request_in_context};
@@ -50,10 +51,9 @@ pub use readiness::{CheckReport, NotReady, PartitionReport, Readiness, Readiness
 pub use refusal_log::RefusalLog;
 pub use secrets::{HIDDEN, shown_setting, without_echoes, without_url_secrets};
 pub use server::{
-    AllowedHosts, Anonymous, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionPool,
-    ConnectionRefusal, Guard, Listener, Pause, RefusalObserver, RequestRefusal, Server, ServerOptions,
-    Timeouts, WebPages, bind_udp, connection_files_max, is_origin, is_origin_pattern, log_routes,
-    route_paths,
+    AllowedHosts, BufferMemory, ClientCertificate, ConnectionMetrics, ConnectionPool, ConnectionRefusal,
+    Guard, Listener, Pause, RefusalObserver, RequestRefusal, Server, ServerOptions, Timeouts, WebPages,
+    bind_udp, connection_files_max, is_origin, is_origin_pattern, log_routes, route_paths,
 };
 pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
 pub use telemetry::{

@@ -39,7 +39,7 @@ use tracing::{debug, warn};
 
 pub use self::activity::{Pause, Timeouts};
 pub use self::cors::{WebPages, is_origin, is_origin_pattern};
-pub use self::guard::{Anonymous, ClientCertificate, Guard};
+pub use self::guard::{ClientCertificate, Guard};
 pub use self::hosts::AllowedHosts;
 pub use self::listener::{Listener, bind_udp};
 pub use self::metrics::ConnectionMetrics;

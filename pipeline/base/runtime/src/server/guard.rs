@@ -16,11 +16,6 @@ pub trait Guard: Send + Sync + Debug {
     async fn admit(&self, request: &mut Parts) -> Result<(), Response>;
 }
 
-/// Marks a request that was admitted without authentication: the response may only say that the process is there, and
-/// whether it is ready.
-#[derive(Clone, Copy, Debug)]
-pub struct Anonymous;
-
 /// The client's certificate, which the listener has verified: an extension of each request on a connection with TLS
 /// whose client showed one.
 #[derive(Clone, Debug, PartialEq, Eq)]
