@@ -68,7 +68,6 @@ const TANGLED_FOLDERS: &[&str] = &[
     "pipeline/admin/operate: admin_error audit backup installation log_purge quotes readmit redact replay tally",
     "pipeline/insights/endpoint: api error request",
     "pipeline/insights/incidents: answers changes records",
-    "stages/distributor: intake shards",
 ];
 
 #[test]

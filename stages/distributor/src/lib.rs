@@ -16,6 +16,7 @@ mod external_topic;
 mod fail_points;
 mod format;
 mod grpc;
+mod handover;
 mod hold;
 mod http;
 mod intake;
@@ -64,9 +65,10 @@ pub use usage::UsageMetrics;
 
 use crate::exchange::Exchange;
 use crate::format::Format;
+use crate::handover::{LayoutTopic, follow_layouts, inherit_layouts};
 use crate::intake::Intake;
 use crate::ports::{Port, Socket};
-use crate::shards::{Agreement, LayoutTopic, follow_layouts, inherit_layouts};
+use crate::shards::Agreement;
 use crate::topics::{Source, TopicConsumer};
 use crate::udp::UdpPort;
 

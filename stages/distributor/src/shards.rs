@@ -3,7 +3,6 @@
 //! Guarantee: no request waits for another process.
 
 mod agreement;
-mod handover;
 mod layouts;
 mod placement;
 mod schedule;
@@ -16,10 +15,10 @@ use parking_lot::{Mutex, RwLock};
 use vivace_model::{TenantId, UnixNanos};
 
 pub(crate) use self::agreement::Agreement;
-pub(crate) use self::handover::{LayoutTopic, follow_layouts, inherit_layouts};
 pub(crate) use self::layouts::{LayoutHistory, Layouts};
 pub(crate) use self::placement::Placement;
 use self::schedule::Schedule;
+pub(crate) use self::timeline::SPAN_AGE_MAX;
 
 /// The automatic shards of all tenants.
 #[derive(Debug, Default)]

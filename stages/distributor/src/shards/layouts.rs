@@ -59,13 +59,13 @@ impl LayoutHistory {
     }
 
     /// Whether other shard sizes are about to apply.
-    pub(super) fn is_pending(&self, now: UnixNanos) -> bool {
+    pub(crate) fn is_pending(&self, now: UnixNanos) -> bool {
         self.shard_sizes.is_pending(now)
     }
 
     /// What a distributor with these limits goes by, of histories in the order in which they were published. Above all,
     /// it has to agree with those that have the same shard sizes.
-    pub(super) fn choose(mut published: Vec<Self>, limits: &Limits) -> Option<Self> {
+    pub(crate) fn choose(mut published: Vec<Self>, limits: &Limits) -> Option<Self> {
         let sizes = ShardSizes::of(limits);
         let has_sizes = |history: &Self| history.shard_sizes.latest == sizes;
 
@@ -85,13 +85,13 @@ impl LayoutHistory {
 
 impl Layouts {
     /// Goes on with the history of other processes. Call it before the first update.
-    pub(super) fn inherit(&self, history: LayoutHistory) {
+    pub(crate) fn inherit(&self, history: LayoutHistory) {
         *self.0.lock() = Some(Followed { history: Arc::new(history), limits: Arc::default() });
     }
 
     /// Changes the shard sizes when the other processes do. If these have done so already, its own time stays: retries
     /// must go where it has sent their requests since.
-    pub(super) fn agree(&self, published: LayoutHistory, now: UnixNanos) {
+    pub(crate) fn agree(&self, published: LayoutHistory, now: UnixNanos) {
         if let Some(Followed { history, .. }) = &mut *self.0.lock()
             && published.is_pending(now)
             && published.shard_sizes.has_change_of(&history.shard_sizes)

@@ -7,7 +7,7 @@ use vivace_model::{RESEND_WINDOW, UnixNanos};
 
 /// Spans of up to this age keep their sharding: they may be five minutes old when they are first sent. Older ones go
 /// by the clock, or an import would stay in one partition.
-pub(super) const SPAN_AGE_MAX: Duration = RESEND_WINDOW.saturating_add(Duration::from_mins(5));
+pub(crate) const SPAN_AGE_MAX: Duration = RESEND_WINDOW.saturating_add(Duration::from_mins(5));
 
 /// The values of a setting over time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

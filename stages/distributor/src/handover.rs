@@ -13,9 +13,8 @@ use tracing::warn;
 use vivace_log::{LogError, NewRecord};
 use vivace_model::{Offset, Partition, RESEND_WINDOW, UnixNanos, backoff, causes};
 
-use super::layouts::LayoutHistory;
-use super::timeline::SPAN_AGE_MAX;
 use crate::intake::Intake;
+use crate::shards::{LayoutHistory, SPAN_AGE_MAX};
 
 /// A change of the layout is noticed at this interval, also while no request comes.
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
