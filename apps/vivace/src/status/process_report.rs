@@ -22,14 +22,9 @@ const CLOCK_SUSPECT: &str = "the machine's clock may be far ahead, so nothing is
 /// A gauge that stands for a fault: the name of its check, its value during the fault, and what that means.
 type FaultGauge = (Metric, &'static str, u64, &'static str);
 
-/// These gauges matter where no check reports their fault.
-const FAULT_GAUGES: [FaultGauge; 7] = [
-    (metrics::STORE_UP, "store", 0, "requests to the object store fail"),
-    (metrics::LOG_UP, "log", 0, "requests to the message log fail"),
-    (metrics::INGESTER_REFUSED, "ingester", 1, "a partition is refused until it is repaired"),
-    (metrics::COMPACTOR_REFUSED, "compactor", 1, "a partition is refused until it is repaired"),
+/// No check reports a failing receiver of remote write, and a failing compaction hides the clock in its check.
+const FAULT_GAUGES: [FaultGauge; 2] = [
     (metrics::CLOCK_SUSPECT, CLOCK, 1, CLOCK_SUSPECT),
-    (metrics::QUERIES_REFUSED, "query-frontend", 1, "queries leave out partitions whose ledger is unusable"),
     (metrics::REMOTE_WRITE_UP, "metrics-generator", 0, "a receiver of remote write takes no samples"),
 ];
 

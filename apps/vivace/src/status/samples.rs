@@ -50,12 +50,7 @@ metrics! {
     FOUND_SECONDS = "vivace_probe_found_by_search_seconds_bucket" ["le"];
     START_TIME = "process_start_time_seconds" [];
     CHAINS_REPLACED = "vivace_ledger_chains_replaced_total" [];
-    STORE_UP = "vivace_store_up" [];
-    LOG_UP = "vivace_log_up" [];
-    INGESTER_REFUSED = "vivace_ingester_partition_refused" ["partition"];
-    COMPACTOR_REFUSED = "vivace_compactor_partition_refused" ["partition"];
     CLOCK_SUSPECT = "vivace_compactor_clock_suspect" [];
-    QUERIES_REFUSED = "vivace_query_frontend_partitions_refused" [];
     REMOTE_WRITE_UP = "vivace_metrics_generator_remote_write_up" ["target"];
     TICK_TIME = "vivace_metrics_generator_tick_timestamp_seconds" ["slot", "target"];
     PROBES_ACKNOWLEDGED = "vivace_probe_acknowledged_total" [];

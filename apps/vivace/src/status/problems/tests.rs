@@ -38,8 +38,8 @@ const FOUND_BY_THE_STATUS: [Finding; 10] = [
     ("VivacePartitionNotStored", "partitions", "read their logs", |inputs| {
         inputs.log.overdue.insert(0, Duration::from_mins(9));
     }),
-    ("VivaceStoreDown", "store", "Check the bucket", |inputs| add_gauge(inputs, "vivace_store_up 0")),
-    ("VivaceLogDown", "log", "Check Kafka", |inputs| add_gauge(inputs, "vivace_log_up 0")),
+    ("VivaceStoreDown", "store", "Check the bucket", |inputs| add_failed_check(inputs, "store")),
+    ("VivaceLogDown", "log", "Check Kafka", |inputs| add_failed_check(inputs, "log")),
     ("VivaceLogTruncated", "losses", "replicas", |inputs| {
         let truncation = Some(Truncation { offsets: offsets(0, 1), last: None });
         let cut = EntryBody::Recreated { generation: 1, end: Offset(0), reason: "cut".into(), truncation };
@@ -48,11 +48,11 @@ const FOUND_BY_THE_STATUS: [Finding; 10] = [
     ("VivaceSpansLost", "losses", "retention", |inputs| {
         inputs.states = vec![state_of(vec![EntryBody::Lost { offsets: offsets(0, 5) }])];
     }),
-    ("VivacePartitionRefused", "ingester", "Read the log", |inputs| {
-        add_gauge(inputs, "vivace_ingester_partition_refused{partition=\"0\"} 1");
+    ("VivacePartitionRefused", "ingester", "vivace audit", |inputs| {
+        add_refused_partition(inputs, "ingester");
     }),
-    ("VivaceQueriesLackPartitions", "query-frontend", "Read the log", |inputs| {
-        add_gauge(inputs, "vivace_query_frontend_partitions_refused 3");
+    ("VivaceQueriesLackPartitions", "query-frontend", "vivace audit", |inputs| {
+        add_refused_partition(inputs, "query-frontend");
     }),
     ("VivaceClockSuspect", "clock", "VIVACE_COMPACTOR_CLOCK_TRUSTED=true", |inputs| {
         add_gauge(inputs, "vivace_compactor_clock_suspect 1");
@@ -69,7 +69,7 @@ fn healthy() -> Inputs {
         ..LogState::default()
     };
     let mut inputs = Inputs { now: NOW, log, queriers: 2, ..Inputs::default() };
-    add_gauge(&mut inputs, "vivace_store_up 1\nvivace_log_up 1\nvivace_compactor_clock_suspect 0");
+    add_gauge(&mut inputs, "vivace_compactor_clock_suspect 0");
     inputs
 }
 
@@ -109,12 +109,16 @@ fn state_of(bodies: Vec<EntryBody>) -> PartitionState {
 
 /// Adds a process whose checks all pass.
 fn add_gauge(inputs: &mut Inputs, page: &str) {
-    inputs.processes.push(ProcessReport::new(
-        Some("old:1".into()),
-        Checks::default(),
-        &Samples::of(page),
-        NOW,
-    ));
+    inputs.processes.push(ProcessReport::new(Some("a:1".into()), Checks::default(), &Samples::of(page), NOW));
+}
+
+fn add_failed_check(inputs: &mut Inputs, check: &str) {
+    add_process(inputs, "b:1", 600, json!({"checks": [{"name": check, "detail": "down"}]}));
+}
+
+fn add_refused_partition(inputs: &mut Inputs, check: &str) {
+    let partition = json!({"partition": 0, "state": "refused", "detail": "damaged"});
+    add_process(inputs, "b:1", 600, json!({"checks": [{"name": check, "partitions": [partition]}]}));
 }
 
 /// Adds an ingester of this age, with this answer of `/ready?detail`.
