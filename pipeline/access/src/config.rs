@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use vivace_model::{Secret, SettingError, has_credentials, settings};
 
-use crate::oidc::admission::Admission;
-use crate::oidc::http::is_secure;
+use crate::admission::Admission;
 
 /// A shorter secret between stages could be guessed.
 const INTERNAL_TOKEN_LENGTH_MIN: usize = 32;
@@ -187,6 +187,12 @@ impl Config {
         }
         Admission::parse(&self.oidc_allow).map(drop).map_err(|problem| format!("OIDC_ALLOW {problem}"))
     }
+}
+
+/// Whether nobody on the way to a URL can read or change a request.
+pub(crate) fn is_secure(url: &Url) -> bool {
+    let is_loopback = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+    url.scheme() == "https" || (url.scheme() == "http" && is_loopback)
 }
 
 #[cfg(test)]

@@ -23,7 +23,6 @@ use vivace_runtime::{
 };
 
 use crate::jwt::{KeysError, Tokens};
-use crate::login::seal::{BrowserKey, Content};
 use crate::oidc::Oidc;
 use crate::permissions::{Account, Permissions, Reason, Refusal, Tenants, Verb};
 use crate::policy::{Policy, TokenUse};
@@ -31,6 +30,7 @@ use crate::refusal::Refusals;
 use crate::reload::CurrentCredentials;
 use crate::routes::Routes;
 use crate::rules::{Need, Port};
+use crate::seal::{BrowserKey, Content};
 use crate::secret_hash::SecretHash;
 use crate::{Config, Mode};
 

@@ -287,7 +287,7 @@ mod tests {
             ("https://login.example", "login.example", false),
             ("https://login.example", "accounts.google.com", false),
         ] {
-            let issuers = crate::oidc::google::spellings(issuer);
+            let issuers = crate::google::spellings(issuer);
             let tokens = Tokens::of_provider(&config, path.to_str().unwrap(), issuers).await.unwrap();
             let mut claims = claims();
             claims["iss"] = in_token.into();

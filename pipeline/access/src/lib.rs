@@ -4,12 +4,14 @@
 //! Guarantee: a request that passes names only tenants that its caller may use. A route cannot be added without
 //! saying what it needs.
 
+mod admission;
 mod claims;
 mod config;
 mod credentials;
 mod credentials_file;
 mod edit_error;
 mod entries;
+mod google;
 mod guard;
 mod jwt;
 mod login;
@@ -21,6 +23,7 @@ mod refusal;
 mod reload;
 mod routes;
 mod rules;
+mod seal;
 mod secret_hash;
 mod sections;
 

@@ -2,8 +2,6 @@
 //! lasting login.
 //! Guarantee: the server keeps nothing, so a login holds for every replica and after a restart. It redirects nobody.
 
-pub(crate) mod seal;
-
 use std::sync::Arc;
 
 use axum::Json;
@@ -15,7 +13,6 @@ use axum::routing::post;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::seal::{BrowserKey, Content};
 use crate::guard::{Access, Inner};
 use crate::oidc::authorization::SignInOptions;
 use crate::oidc::provider::{Callback, Grant, Provider, SignInError};
@@ -23,6 +20,7 @@ use crate::permissions::{Reason, Refusal, Verb};
 use crate::refusal::REQUESTED_WITH;
 use crate::routes::Routes;
 use crate::rules::{Need, Port};
+use crate::seal::{BrowserKey, Content};
 
 const BODY_BYTES_MAX: usize = 64 << 10;
 

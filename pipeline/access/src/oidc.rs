@@ -2,10 +2,8 @@
 //! Owns: waiting for the provider, which may be down at the start, and watching its health.
 //! Does not own: what a browser keeps (`login`).
 
-pub(crate) mod admission;
 pub(crate) mod authorization;
-pub(crate) mod google;
-pub(crate) mod http;
+mod http;
 mod metadata;
 pub(crate) mod provider;
 mod revocation;

@@ -18,9 +18,9 @@ use vivace_traceql_evaluation::VisibleSpans;
 use self::claims_in_use::ClaimsInUse;
 use self::machines::{CLIENT_CLAIMS, is_machine};
 use crate::Config;
+use crate::admission::Admission;
 use crate::claims::{Claims, account_name, claim_at, describe, words};
 use crate::config::{TENANTS_CLAIM, VERBS_CLAIM};
-use crate::oidc::admission::Admission;
 use crate::permissions::{ALL, Mask, Permissions, Reason, Refusal, Tenants, Verb};
 
 /// Turns claims into permissions.

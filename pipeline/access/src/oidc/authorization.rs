@@ -11,10 +11,9 @@ use serde_json::{Map, Value, json};
 use tracing::warn;
 use vivace_runtime::LogThrottle;
 
-use super::google;
 use super::http::Http;
 use super::metadata::Metadata;
-use crate::Config;
+use crate::{Config, google};
 
 /// Begins the state of a terminal's sign-in. The page then shows the provider's answer instead of using it.
 const TERMINAL_STATE_PREFIX: &str = "terminal.";

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use oauth2::{AsyncHttpClient, HttpRequest, HttpResponse};
 use reqwest::redirect::Policy;
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, StatusCode};
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 const BYTES_MAX: usize = 1 << 20;
@@ -26,12 +26,6 @@ impl From<reqwest::Error> for HttpError {
     fn from(error: reqwest::Error) -> Self {
         Self::Request(error.without_url())
     }
-}
-
-/// Whether nobody on the way to a URL can read or change a request.
-pub(crate) fn is_secure(url: &Url) -> bool {
-    let is_loopback = matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
-    url.scheme() == "https" || (url.scheme() == "http" && is_loopback)
 }
 
 impl<'a> AsyncHttpClient<'a> for Http {

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use vivace_model::causes;
 use vivace_runtime::shown_setting;
 
-use super::http::{Http, is_secure};
-use crate::config::DISCOVERY_PATH;
+use super::http::Http;
+use crate::config::{DISCOVERY_PATH, is_secure};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Metadata {

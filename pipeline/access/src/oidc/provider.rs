@@ -18,13 +18,14 @@ use vivace_model::causes;
 use vivace_runtime::Dependency;
 
 use super::authorization::{Attempt, Authorization, SignInOptions};
-use super::http::{Http, HttpError, is_secure};
+use super::http::{Http, HttpError};
 use super::metadata::Metadata;
+use super::revocation;
 use super::token_health::{TokenError, TokenHealth};
 use super::user_info::{ADDRESS_CLAIMS, UserInfo};
-use super::{google, revocation};
-use crate::Config;
 use crate::claims::{Claims, account_name, claim_at, describe, words};
+use crate::config::{Config, is_secure};
+use crate::google;
 use crate::jwt::Tokens;
 use crate::permissions::{Permissions, Reason, Refusal};
 use crate::policy::{Policy, TokenUse};

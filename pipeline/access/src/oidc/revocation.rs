@@ -9,9 +9,9 @@ use oauth2::{HttpRequest, HttpResponse, RefreshToken};
 use serde_json::Value;
 use vivace_model::causes;
 
-use super::http::{Http, is_secure};
+use super::http::Http;
 use super::metadata::Metadata;
-use crate::Config;
+use crate::config::{Config, is_secure};
 
 /// Returns false if the provider offers no revocation.
 pub(super) async fn revoke(

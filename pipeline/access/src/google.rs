@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-pub(super) const ISSUER: &str = "https://accounts.google.com";
+pub(crate) const ISSUER: &str = "https://accounts.google.com";
 /// Google's ID tokens may have either.
 const SPELLINGS: [&str; 2] = [ISSUER, "accounts.google.com"];
 
@@ -13,7 +13,7 @@ pub(crate) fn spellings(issuer: &str) -> Vec<String> {
 
 /// Whether this is a Google account outside Gmail and Workspace. Google has verified its address only once, so the
 /// account keeps a company's address after the employment.
-pub(super) fn has_foreign_address(claims: &Map<String, Value>) -> bool {
+pub(crate) fn has_foreign_address(claims: &Map<String, Value>) -> bool {
     let is_of_google = claims.get("iss").is_some_and(|issuer| SPELLINGS.iter().any(|known| issuer == known));
     let address = claims.get("email").and_then(Value::as_str).unwrap_or_default();
     is_of_google && !address.ends_with("@gmail.com") && !claims.contains_key("hd")

@@ -37,7 +37,7 @@ pub(crate) enum Content {
 
 impl BrowserKey {
     /// The key that a browser has, so that its other tabs stay signed in; or a new one.
-    pub(super) fn for_browser(headers: &HeaderMap) -> Self {
+    pub(crate) fn for_browser(headers: &HeaderMap) -> Self {
         let port = origin(headers).and_then(|origin| origin.port_or_known_default()).unwrap_or_default();
         Self::in_cookie(headers, port).unwrap_or_else(|| Self { port, bytes: random_bytes() })
     }
@@ -54,7 +54,7 @@ impl BrowserKey {
     }
 
     /// The result begins with the port, because a GET has no `Origin` by which to find the cookie.
-    pub(super) fn seal(&self, content: &Content) -> String {
+    pub(crate) fn seal(&self, content: &Content) -> String {
         let nonce = &random_bytes()[..NONCE_LEN];
         let mut bytes = serde_json::to_vec(content).expect("it has only strings");
         Nonce::try_assume_unique_for_key(nonce)
@@ -81,12 +81,12 @@ impl BrowserKey {
     }
 
     /// The `Set-Cookie` that keeps the key.
-    pub(super) fn keeping_cookie(&self, headers: &HeaderMap) -> String {
+    pub(crate) fn keeping_cookie(&self, headers: &HeaderMap) -> String {
         self.cookie(headers, &URL_SAFE_NO_PAD.encode(self.bytes), LIFETIME_SECONDS)
     }
 
     /// The `Set-Cookie` that removes the key.
-    pub(super) fn removing_cookie(&self, headers: &HeaderMap) -> String {
+    pub(crate) fn removing_cookie(&self, headers: &HeaderMap) -> String {
         self.cookie(headers, "", 0)
     }
 

@@ -3,8 +3,8 @@
 
 use serde_json::{Map, Value};
 
-use super::google::has_foreign_address;
 use crate::claims::claim_at;
+use crate::google::has_foreign_address;
 
 /// All accounts have the same value in these claims, or can choose their own.
 const OPEN_CLAIMS: [&str; 15] = [
@@ -84,7 +84,7 @@ impl Admission {
     }
 
     /// A claim that a rule needs, and that is missing or false.
-    pub(super) fn lacking_claim(&self, claims: &Map<String, Value>) -> Option<&str> {
+    pub(crate) fn lacking_claim(&self, claims: &Map<String, Value>) -> Option<&str> {
         if has_foreign_address(claims) && self.claims().any(|name| name == "email") {
             return Some("hd");
         }
