@@ -64,7 +64,6 @@ fn files_do_not_import_each_other_in_circles() {
 const TANGLED_FOLDERS: &[&str] = &[
     "apps/cli: query trace",
     "pipeline/admin/operate: admin_error audit backup installation log_purge quotes readmit redact replay tally",
-    "pipeline/insights/endpoint: api error request",
     "pipeline/insights/incidents: answers changes records",
 ];
 

@@ -15,7 +15,7 @@ use vivace_runtime::BuildInfo;
 use vivace_suggestions::SentQuery;
 
 use crate::metrics::Metrics;
-use crate::request::tenants::Tenancy;
+use crate::tenancy::Tenancy;
 
 /// The state of all handlers.
 #[derive(Clone)]

@@ -7,8 +7,6 @@ use tonic::{Code, Status};
 use vivace_model::{ErrorCode, ErrorKind};
 use vivace_query::QueryError;
 use vivace_runtime::RefusalLog;
-
-use crate::request::params::InvalidParameter;
 use vivace_saved::SavedError;
 
 const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
@@ -24,12 +22,6 @@ pub struct ApiError(#[from] pub QueryError);
 
 impl From<SavedError> for ApiError {
     fn from(error: SavedError) -> Self {
-        Self(error.into())
-    }
-}
-
-impl From<InvalidParameter> for ApiError {
-    fn from(error: InvalidParameter) -> Self {
         Self(error.into())
     }
 }

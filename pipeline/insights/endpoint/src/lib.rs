@@ -15,3 +15,4 @@ pub mod openapi;
 pub mod request;
 pub mod response;
 pub mod serving;
+pub mod tenancy;

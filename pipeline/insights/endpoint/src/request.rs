@@ -5,7 +5,6 @@ pub mod lookup;
 pub mod max_age;
 pub mod params;
 pub mod sample;
-pub mod tenants;
 pub mod time_range;
 pub mod typed;
 pub mod writing;

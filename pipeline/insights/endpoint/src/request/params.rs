@@ -13,6 +13,8 @@ use vivace_model::duration_text::read_duration;
 use vivace_query::QueryError;
 use vivace_traceql_evaluation::TraceOrder;
 
+use crate::error::ApiError;
+
 /// Time range of a metrics query without one.
 pub const DEFAULT_LOOKBACK: Duration = Duration::from_hours(1);
 
@@ -123,6 +125,12 @@ pub struct InvalidParameter(pub(super) String);
 impl From<InvalidParameter> for QueryError {
     fn from(error: InvalidParameter) -> Self {
         Self::Invalid(error.0)
+    }
+}
+
+impl From<InvalidParameter> for ApiError {
+    fn from(error: InvalidParameter) -> Self {
+        Self(error.into())
     }
 }
 
