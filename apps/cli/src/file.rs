@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::ControlFlow;
 use std::path::Path;
 
@@ -30,26 +30,50 @@ pub(super) fn read(
     progress: &Progress,
     visit: &mut dyn FnMut(&FileSpan<'_>) -> ControlFlow<()>,
 ) -> Result<ReadReport> {
-    let input: Box<dyn Read> = if path == STDIN {
-        Box::new(io::stdin())
-    } else {
-        Box::new(File::open(path).with_context(|| format!("cannot open {}", path.display()))?)
-    };
-
     let peak = Cell::new(0);
     let reserve = |bytes: usize| {
         peak.set(peak.get().max(bytes));
         bytes <= memory::budget()
     };
     let limits = ReadLimits::new(u64::MAX, &reserve);
-    let report = vivace_trace_file::read(&mut progress.counting(input), &limits, SystemClock.now(), visit);
+    let now = SystemClock.now();
 
-    memory::check(&format!("a span, trace or data frame in {}", name(path)), peak.get())?;
+    let report = if path == STDIN {
+        vivace_trace_file::read(&mut Counted { input: io::stdin(), progress }, &limits, now, visit)
+    } else {
+        let input = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
+        let mut input = Counted { input, progress };
+        match size(path) {
+            Some(_) => vivace_trace_file::read_seekable(input, &limits, now, visit)
+                .with_context(|| format!("cannot read {}", path.display()))?,
+            None => vivace_trace_file::read(&mut input, &limits, now, visit),
+        }
+    };
+
+    memory::check(&format!("a span, trace, data frame or zip archive in {}", name(path)), peak.get())?;
     Ok(report)
 }
 
 pub(super) fn warn_of_skipped(report: &ReadReport, name: &str, progress: &Progress) {
     for skipped in report.problems().into_iter().chain(report.note()) {
         progress.warn(&format!("{name}: {skipped}"));
+    }
+}
+
+/// Adds the bytes that are read to the progress. The wrapper of `indicatif` would also jump with each seek.
+struct Counted<'a, R> {
+    input: R,
+    progress: &'a Progress,
+}
+
+impl<R: Read> Read for Counted<'_, R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        self.input.read(out).inspect(|bytes| self.progress.add(*bytes as u64))
+    }
+}
+
+impl<R: Seek> Seek for Counted<'_, R> {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.input.seek(to)
     }
 }

@@ -97,7 +97,11 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
     let stopped = |stored: usize| format!("the import stopped after {}", counted(stored, "span"));
     let mut duplicates = queries.as_ref().map(|api| Duplicates::new(api, &progress));
     if let Some((duplicates, range)) = duplicates.as_mut().zip(range_of_file) {
-        duplicates.list_once(range).await.context("nothing was imported")?;
+        duplicates
+            .list_once(range)
+            .await
+            .inspect_err(|_| progress.clear())
+            .context("nothing was imported")?;
     }
     let mut sent_bytes = 0;
     while let Some(mut batch) = received.recv().await {

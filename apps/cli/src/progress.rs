@@ -1,7 +1,5 @@
 //! The progress of a long command: one line on standard error, which `indicatif` draws only in a terminal.
 
-use std::io::Read;
-
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output::print_error;
@@ -39,11 +37,6 @@ impl Progress {
         self.0.inc(more);
     }
 
-    /// Adds the bytes that are read.
-    pub(super) fn counting(&self, input: impl Read) -> impl Read {
-        self.0.wrap_read(input)
-    }
-
     pub(super) fn show(&self, text: String) {
         self.0.set_message(text);
     }
@@ -61,15 +54,13 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
     use super::*;
 
     #[test]
     fn bytes_are_counted_with_or_without_a_total() {
         for total in [Some(10), None] {
             let progress = Progress::of_bytes("reading", total);
-            io::copy(&mut progress.counting(&b"four"[..]), &mut io::sink()).unwrap();
+            progress.add(4);
             assert_eq!((progress.0.position(), progress.0.length()), (4, total));
         }
     }

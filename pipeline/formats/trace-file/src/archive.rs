@@ -1,19 +1,19 @@
 //! Reads the files of a zip archive with the crate `zip`.
-//! An archive has its directory at its end, and may come from a pipe or from another archive, so it is copied first.
+//! An archive has its directory at its end, so the library must seek. An archive in a stream is copied to memory.
 
-use std::io::{self, BufRead, Read, Write};
+use std::io::{self, Cursor, Read, Seek};
 
-use tempfile::{SpooledTempFile, spooled_tempfile};
 use zip::ZipReadOptions;
 use zip::read::{Config, ZipFileEntry};
 use zip::result::ZipError;
 use zip::unstable::read::ZipIterable;
 
-use crate::limits::ReadLimits;
 use crate::output::{Output, Place};
 use crate::unread::Unread;
 use crate::window::Window;
 
+/// How an archive begins, unless it is empty.
+pub(crate) const MAGIC: &[u8] = b"PK\x03\x04";
 /// Maximum length of a file's name in a message.
 const NAME_CHARS_MAX: usize = 200;
 const DAMAGED: &str = "the zip archive is truncated or damaged";
@@ -21,41 +21,44 @@ const DAMAGED: &str = "the zip archive is truncated or damaged";
 /// Reads the content of one file, at a layer.
 type ReadLayer = fn(&mut dyn Read, usize, &mut Output<'_>);
 
-pub(crate) fn read(archive: &mut Window<'_>, layer: usize, output: &mut Output<'_>, read_layer: ReadLayer) {
-    let outer_entry = output.entry.clone();
+/// Reads an archive from a stream, such as a pipe or another archive.
+pub(crate) fn read_stream(
+    stream: &mut Window<'_>,
+    layer: usize,
+    output: &mut Output<'_>,
+    read_layer: ReadLayer,
+) {
     let outer_memory = output.limits.archive_memory.get();
 
-    let read = match copy(archive, output.limits) {
-        Ok(copy) => read_files(copy, archive.offset, layer, output, read_layer).map_err(str::to_owned),
-        Err(error) => {
-            output.report.is_recognised = true;
-            Err(format!(
-                "the zip archive cannot be copied to a temporary file ({error}): set TMPDIR, or unpack it first"
-            ))
-        }
-    };
+    // The window ends when the limits refuse more memory.
+    let mut copy = Vec::new();
+    while let bytes @ 1.. = stream.ahead(1).len() {
+        copy.extend_from_slice(stream.advance(bytes));
+        output.limits.archive_memory.set(outer_memory + copy.len());
+    }
+
+    read(Cursor::new(copy), stream.offset, layer, output, read_layer);
+    output.limits.archive_memory.set(outer_memory);
+}
+
+pub(crate) fn read(
+    archive: impl Read + Seek,
+    archive_bytes: u64,
+    layer: usize,
+    output: &mut Output<'_>,
+    read_layer: ReadLayer,
+) {
+    let outer_entry = output.entry.clone();
+    let read = read_files(archive, archive_bytes, layer, output, read_layer);
 
     output.entry = outer_entry;
-    output.limits.archive_memory.set(outer_memory);
     if let Err(reason) = read {
         output.problem(Place::Byte(0), reason);
     }
 }
 
-fn copy(archive: &mut Window<'_>, limits: &ReadLimits<'_>) -> io::Result<SpooledTempFile> {
-    let mut copy = spooled_tempfile(limits.archive_memory_max());
-
-    while let bytes @ 1.. = archive.fill_buf()?.len() {
-        copy.write_all(archive.advance(bytes))?;
-        if !copy.is_rolled() {
-            limits.archive_memory.update(|memory| memory + bytes);
-        }
-    }
-    Ok(copy)
-}
-
 fn read_files(
-    archive: SpooledTempFile,
+    archive: impl Read + Seek,
     archive_bytes: u64,
     layer: usize,
     output: &mut Output<'_>,
@@ -92,7 +95,7 @@ fn read_files(
 
 fn read_file(
     entry: ZipFileEntry<'_>,
-    archive: &mut SpooledTempFile,
+    archive: &mut (impl Read + Seek),
     layer: usize,
     output: &mut Output<'_>,
     read_layer: ReadLayer,

@@ -1,6 +1,6 @@
 //! Detects the format of a stream by its magic bytes, and unwraps it until JSON or protobuf remains.
 
-use std::io::{self, Read};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::ControlFlow;
 
 use encoding_rs_io::DecodeReaderBytes;
@@ -25,17 +25,31 @@ pub fn read(
     now: UnixNanos,
     visit: &mut dyn FnMut(&FileSpan<'_>) -> ControlFlow<()>,
 ) -> ReadReport {
-    let mut output = Output {
-        limits,
-        now,
-        visit,
-        message: None,
-        entry: None,
-        reported_line: None,
-        report: ReadReport::default(),
-    };
+    let mut output = Output::new(limits, now, visit);
     read_layer(input, 0, &mut output);
     output.report
+}
+
+/// The same as [`read`], but a zip archive is read in place, and not copied to memory.
+///
+/// # Errors
+/// If the first bytes cannot be read, or seeking fails. The report has all later errors.
+pub fn read_seekable(
+    mut input: impl Read + Seek,
+    limits: &ReadLimits<'_>,
+    now: UnixNanos,
+    visit: &mut dyn FnMut(&FileSpan<'_>) -> ControlFlow<()>,
+) -> io::Result<ReadReport> {
+    let mut head = Vec::new();
+    input.by_ref().take(archive::MAGIC.len() as u64).read_to_end(&mut head)?;
+    if head != archive::MAGIC {
+        return Ok(read(&mut head.as_slice().chain(input), limits, now, visit));
+    }
+
+    let archive_bytes = input.seek(SeekFrom::End(0))?;
+    let mut output = Output::new(limits, now, visit);
+    archive::read(input, archive_bytes, 0, &mut output, read_layer);
+    Ok(output.report)
 }
 
 fn read_layer(input: &mut dyn Read, layer: usize, output: &mut Output<'_>) {
@@ -60,7 +74,9 @@ fn read_layer(input: &mut dyn Read, layer: usize, output: &mut Output<'_>) {
             output.report.is_recognised |= Unread::of_head(head).may_have_traces();
             output.problem(Place::Byte(0), "the text is UTF-16 without a byte order mark: save it as UTF-8");
         }
-        [b'P', b'K', 3, 4, ..] => archive::read(&mut window, layer, output, read_layer),
+        head if head.starts_with(archive::MAGIC) => {
+            archive::read_stream(&mut window, layer, output, read_layer)
+        }
         // The end of the directory comes first only if there is no file.
         [b'P', b'K', 5 | 6, 6, ..] => output.problem(Place::Byte(0), "the zip archive is empty"),
         head if let Some(format) = archive_format(head) => {

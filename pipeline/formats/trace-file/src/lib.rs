@@ -6,7 +6,8 @@
 //!
 //! Owns: recognising formats by content, going on after damage, and the lines of `vivace export`.
 //! Does not own: translating formats and validating spans (vivace-otlp).
-//! Guarantee: memory does not grow with the file, and the [`ReadReport`] counts each place where spans were left out.
+//! Guarantee: the [`ReadReport`] counts each place where spans were left out. Memory does not grow with the file,
+//! unless a zip archive comes from a stream.
 
 mod archive;
 mod batch;
@@ -26,7 +27,7 @@ mod window;
 
 pub use batch::{Batch, FileSpan, spans_of};
 pub use contents::{Contents, EncodedTrace, TraceSummary};
-pub use layers::read;
+pub use layers::{read, read_seekable};
 pub use limits::ReadLimits;
 pub use lines::for_each_line;
 pub use output::ReadReport;

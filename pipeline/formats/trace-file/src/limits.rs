@@ -9,8 +9,6 @@ use vivace_model::ByteSize;
 pub(crate) const UNDIVIDED_MAX: ByteSize = ByteSize::mib(128);
 /// Most compressions, encodings and framings within each other.
 pub(crate) const LAYERS_MAX: usize = 9;
-/// Largest zip archive that is copied to memory and not to a temporary file, if the size of files has no limit.
-const ARCHIVE_MEMORY_MAX: ByteSize = ByteSize::mib(4);
 
 /// The limits of reading one file. By default there are none.
 pub struct ReadLimits<'a> {
@@ -50,11 +48,6 @@ impl<'a> ReadLimits<'a> {
         if self.is_too_large() {
             self.stop();
         }
-    }
-
-    /// With a limit on its size, an archive never goes to the disk: a server may have no folder to write to.
-    pub(crate) fn archive_memory_max(&self) -> usize {
-        if self.bytes_max == u64::MAX { ARCHIVE_MEMORY_MAX.as_usize() } else { usize::MAX }
     }
 
     pub(crate) fn set_retained(&self, memory: usize) {

@@ -98,7 +98,23 @@ pub(crate) struct Output<'a> {
     pub(crate) report: ReadReport,
 }
 
-impl Output<'_> {
+impl<'a> Output<'a> {
+    pub(crate) fn new(
+        limits: &'a ReadLimits<'a>,
+        now: UnixNanos,
+        visit: &'a mut dyn FnMut(&FileSpan<'_>) -> ControlFlow<()>,
+    ) -> Self {
+        Self {
+            limits,
+            now,
+            visit,
+            message: None,
+            entry: None,
+            reported_line: None,
+            report: ReadReport::default(),
+        }
+    }
+
     pub(crate) fn problem(&mut self, place: Place, reason: impl Display) {
         // A stop cuts the stream, which is no fault of the file.
         if !self.limits.allows(0) {

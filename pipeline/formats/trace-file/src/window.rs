@@ -1,7 +1,7 @@
 //! A look-ahead buffer over a stream. An error ends the stream like the end of a file, so that all bytes before it are
 //! still used.
 
-use std::io::{self, BufRead, Read};
+use std::io::{self, Read};
 
 use crate::limits::ReadLimits;
 
@@ -59,15 +59,5 @@ impl Read for Window<'_> {
         let read = self.ahead(1).read(out)?;
         self.advance(read);
         Ok(read)
-    }
-}
-
-impl BufRead for Window<'_> {
-    fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        Ok(self.ahead(1))
-    }
-
-    fn consume(&mut self, bytes: usize) {
-        self.advance(bytes);
     }
 }

@@ -34,6 +34,10 @@ fn write_files<W: Write + Seek>(
     archive.finish().unwrap()
 }
 
+fn open_seekable(file: &[u8], limits: &ReadLimits<'_>) -> ReadReport {
+    read_seekable(Cursor::new(file), limits, UnixNanos(1), &mut |_| ControlFlow::Continue(())).unwrap()
+}
+
 #[test]
 fn all_traces_of_an_archive_are_read_and_only_files_that_may_have_more_are_named() {
     for kind in KINDS {
@@ -85,17 +89,29 @@ fn the_limit_counts_all_files_of_an_archive() {
 }
 
 #[test]
-fn an_archive_is_in_memory_only_if_it_is_small_or_its_size_has_a_limit() {
-    let text = format!("{}\n{}", otlp([1]), "\n".repeat(9 << 20));
+fn only_an_archive_from_a_stream_is_in_memory() {
+    let text = format!("{}\n{}", otlp([1]), "\n".repeat(4 << 20));
     let archive = zipped(&[("a", text.as_bytes())], (Stored, false));
+    let reserve = |bytes: usize| bytes < archive.len();
 
-    for (bytes_max, is_in_memory) in [(u64::MAX, false), (64 << 20, true)] {
-        let most = Cell::new(0);
-        let reserve = |bytes: usize| most.replace(most.get().max(bytes)) < usize::MAX;
-        let report = open_within(&archive, &ReadLimits::new(bytes_max, &reserve)).1;
+    let limits = ReadLimits::new(u64::MAX, &reserve);
+    let report = open_seekable(&archive, &limits);
+    assert_eq!((report.spans, report.problem_count, limits.is_stopped()), (1, 0, false), "{report:?}");
 
-        assert_eq!((report.spans, report.problem_count), (1, 0), "{report:?}");
-        assert_eq!(most.get() >= archive.len(), is_in_memory, "{most:?}");
+    let limits = ReadLimits::new(u64::MAX, &reserve);
+    let report = open_within(&archive, &limits).1;
+    assert_eq!((report.spans, report.problem_count, limits.is_stopped()), (0, 0, true), "{report:?}");
+}
+
+#[test]
+fn a_seekable_file_is_read_like_a_stream() {
+    let archive = zipped(&[("a", &protobuf([1])), ("b.csv", b"trace_id")], (Deflated, true));
+    let text = otlp([1]).to_string();
+
+    for file in [&archive[..], &archive[..40], text.as_bytes(), b"PK", b""] {
+        let seekable = open_seekable(file, &ReadLimits::default());
+        let streamed = open(file).1;
+        assert_eq!((seekable.spans, seekable.problems()), (streamed.spans, streamed.problems()));
     }
 }
 
