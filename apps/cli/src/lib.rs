@@ -43,6 +43,7 @@ pub mod tempo_comparison;
 mod terminal;
 pub mod times;
 mod trace;
+mod trace_list;
 mod why;
 
 use std::process::ExitCode;

@@ -3,10 +3,8 @@
 mod answer;
 mod columns;
 mod comparison;
-mod failures;
 pub(super) mod follow;
 mod rounds;
-pub(super) mod table;
 mod text_table;
 
 use std::future::pending;
@@ -26,7 +24,6 @@ use vivace_traceql_syntax::ast::Body;
 
 use self::columns::{TableOptions, TableQuery};
 use self::rounds::{Found, Question};
-use self::table::Table;
 use super::api::{Api, Parameters};
 use super::period::{Period, page_range};
 use super::series::{self, MetricsQuery};
@@ -35,6 +32,7 @@ use super::terminal::{Terminal, printable};
 use crate::meaning::{Meaning, Search};
 use crate::output::print_with;
 use crate::scope::{ScopeOptions, with_health_checks};
+use crate::trace_list::{Table, failures};
 use crate::{filter, indented, plan, times, trace};
 
 /// Spans of each trace that a query in TraceQL shows.

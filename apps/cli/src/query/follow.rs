@@ -15,13 +15,13 @@ use vivace_traceql_syntax::ast::Body;
 
 use super::answer::JsonTrace;
 use super::rounds::{self, Question};
-use super::table::Table;
 use super::{
-    QueryOptions, failures, interrupted, meaning_of, search_parameters, shown_spans, simple_search, translate,
+    QueryOptions, interrupted, meaning_of, search_parameters, shown_spans, simple_search, translate,
 };
 use crate::api::Api;
 use crate::print_error;
 use crate::terminal::{Terminal, printable};
+use crate::trace_list::{Table, failures};
 
 /// Minimum pause between two requests.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -14,8 +14,8 @@ use vivace_trace_file::{Contents, EncodedTrace, TraceSummary, for_each_line};
 use super::tree::{Tree, View};
 use crate::output::{Output, print_with};
 use crate::progress::Progress;
-use crate::query::table::Table;
 use crate::terminal::{Terminal, printable};
+use crate::trace_list::Table;
 use crate::{file, indented, memory, response};
 
 /// Traces that are listed in a terminal, and with `--all` or in a pipe.

@@ -1,14 +1,16 @@
 //! The traces that a search has found, each with its matching spans.
 //! In a terminal the request comes first. In a pipe, the line of a trace begins with its id.
 
+pub(crate) mod failures;
+
 use vivace_api::messages::{NO_ROOT, Spanset, Trace};
 use vivace_model::quantity::duration;
 use vivace_model::{UnixNanos, counted};
 use vivace_trace::outline::outlasts_root;
 
-use super::super::response::attributes;
-use super::super::terminal::{Line, Style, Terminal, shortened};
-use super::failures::Failures;
+use self::failures::Failures;
+use crate::response::attributes;
+use crate::terminal::{Line, Style, Terminal, shortened};
 use crate::times::{local, shown};
 
 /// Before the request: the mark of errors, and the duration.

@@ -10,7 +10,7 @@ use vivace_proto::internal::label_value::Value;
 use vivace_trace::roles::Outcome;
 use vivace_traceql_syntax::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Pipeline};
 
-use super::super::api::Api;
+use crate::api::Api;
 use crate::period::parameters;
 
 /// Lookups for one list, and at the same time.
@@ -28,7 +28,7 @@ pub(crate) struct Failures {
     pub(crate) refused: HashSet<String>,
 }
 
-pub(super) async fn fetch(api: &Api, traces: &[Trace]) -> Failures {
+pub(crate) async fn fetch(api: &Api, traces: &[Trace]) -> Failures {
     // Tempo sends no exact durations, and has no outlines.
     let with_errors = traces.iter().filter(|trace| {
         trace.duration_nanos.is_some() && trace.error_count() > 0 && trace.span_count() <= SPANS_MAX
