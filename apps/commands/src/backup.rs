@@ -31,7 +31,7 @@ pub struct Arguments {
     /// A folder, or a URL such as s3://bucket/prefix. It must be empty, or have a backup of this installation.
     destination: String,
     /// How long an earlier restore point stays. Of frequent backups, one a day is kept.
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = vivace_cli::times::period)]
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = vivace_cli::times::duration)]
     keep: Duration,
     /// Delete all earlier restore points, also those with traces that the installation has lost.
     #[arg(long, conflicts_with_all = ["keep", "every"])]

@@ -94,7 +94,7 @@ impl Destination {
 }
 
 fn duration(text: &str) -> Result<String> {
-    vivace_cli::times::period(text).map(|_| text.split_whitespace().collect())
+    vivace_cli::times::duration(text).map(|_| text.split_whitespace().collect())
 }
 
 pub(crate) fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> {

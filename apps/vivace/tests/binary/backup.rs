@@ -70,6 +70,14 @@ async fn has_the_trace(command: &mut Command) {
     assert_eq!(process.get(&format!("/api/traces/{TRACE}")).await.unwrap().status(), 200);
 }
 
+/// Read as seconds, `--keep 7` would delete the restore points of the last seven days.
+#[test]
+fn the_time_to_keep_restore_points_needs_a_unit() {
+    let root = tempfile::tempdir().unwrap();
+    let mut command = vivace(root.path());
+    ends(command.args(["backup", "--keep", "7"]).arg(root.path().join("backup")), 2, "with its unit");
+}
+
 #[tokio::test]
 async fn a_restore_is_complete_or_keeps_the_process_from_starting() {
     let root = tempfile::tempdir().unwrap();
