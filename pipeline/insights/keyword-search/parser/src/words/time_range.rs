@@ -27,7 +27,7 @@ const CLOCK: &str = concat!(
 const LENGTH: &str = r"(?:[0-9][0-9.]*\s*[a-z]+(?:[0-9]+[a-z]+)*)";
 const UNIX_TIME: &str = "(?:1[0-9]{9}(?:[0-9]{3}){0,3})";
 
-static MONTH_UNIT: LazyLock<Regex> = LazyLock::new(|| regex(r"(?:^|[0-9]\s*)M(?:$|[^a-zA-Z])"));
+static MONTH_UNIT: LazyLock<Regex> = LazyLock::new(|| regex(r"[0-9]\s*M(?:$|[^a-zA-Z])"));
 static LEADING_DAY: LazyLock<Regex> = LazyLock::new(|| regex(&format!("^{DAY}")));
 static ONLY_DAY: LazyLock<Regex> = LazyLock::new(|| regex(&format!(r"^{DAY}\s*(?:z|utc|gmt)?$")));
 static ENDS_WITH_OFFSET: LazyLock<Regex> =
@@ -83,8 +83,7 @@ pub(super) fn patterns() -> [String; 3] {
 
     let two_times = format!(r"(?<start>{time})(?:(?<hyphen>-)|\s*(?:to|until|and|-)\s*)(?<end>{time})");
     [
-        r"((?:last|past)\s+(?<count>[1-9][0-9]{0,3})?\s*(?<unit>m(?:ins?|inutes?)?|h(?:ours?)?|d(?:ays?)?))"
-            .to_owned(),
+        format!(r"((?:last|past)\s+(?:(?<last>{LENGTH})|(?<unit>min|minute|hour|day)s?))"),
         format!(r"({day}(?:(?<preposition>from|between|since)\s+)?{two_times}{later_day})"),
         format!(
             r"({day}(?:(?:(?<preposition>since|from|after|around|at)\s+)?(?<start>{time})|since\s+(?<length>{LENGTH})){later_day})"
@@ -97,9 +96,9 @@ impl NamedRange {
     pub(super) fn read(words: &Captures<'_>) -> Option<Self> {
         let part = |name: &str| words.name(name).map(|found| in_lower_case(found.as_str()));
 
-        if let Some(unit) = part("unit") {
-            let count = part("count").unwrap_or_else(|| "1".into());
-            let length = read_duration(&format!("{count}{unit}")).ok()?;
+        if let Some(length) = part("last").or_else(|| part("unit").map(|unit| format!("1{unit}"))) {
+            // The API returns the length in whole seconds.
+            let length = read_duration(&length).ok().filter(|length| length.as_secs() > 0)?;
             return Some(Self {
                 written: format!("last {}", format_duration(length)),
                 extent: Extent::Last(length),
@@ -137,7 +136,7 @@ impl NamedRange {
             }
             (None, Some("since" | "from" | "after"), Some(day)) => Extent::Between(start, day),
             (None, Some("since" | "from" | "after"), None) => Extent::Since(start),
-            (None, None, _) if start.starts_with("now") => Extent::Since(start),
+            (None, None, _) if start.to_lowercase().starts_with("now") => Extent::Since(start),
             (None, ..) => Extent::Around(start),
         };
 

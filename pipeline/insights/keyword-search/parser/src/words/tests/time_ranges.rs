@@ -61,6 +61,10 @@ fn days_and_times_are_local() {
         ("last 2 hours", "7200s"),
         ("Last 3 Minutes", "180s"),
         ("last 1M", "2630016s"),
+        ("last 2 weeks", "1209600s"),
+        ("past 1h30m", "5400s"),
+        ("last minute", "60s"),
+        ("Now-1M", "28. 03:26 to now"),
         ("since 1M", "28. 03:26 to now"),
     ] {
         assert_eq!(range(text).as_deref(), Ok(expected), "{text}");
@@ -88,6 +92,8 @@ fn other_numbers_and_the_times_of_messages_are_no_range() {
         "14:05",
         "timeout after 30s",
         "since 3 deployments",
+        "last 5 orders",
+        "last 0m",
         "retry now",
         "2026-02-30",
         "day=today",
