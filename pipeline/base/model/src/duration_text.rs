@@ -46,8 +46,9 @@ pub fn read_duration(text: &str) -> Result<Duration, DurationError> {
         return Ok(Duration::ZERO);
     }
 
-    // jiff knows the units, but refuses `1.5d`, `.5s` and `30s1m` as a whole. Stored alert rules and overrides have
-    // durations as users typed them, and Go's clients may send the last two. So the terms are added up here.
+    // Stored alert rules and overrides have durations as users typed them, and no library reads all of those: jiff
+    // refuses `1.5d`, `3M` and `30s1m`; humantime refuses `.5s` and `500MS`, and can panic at 2^64 seconds.
+    // So jiff names the units, and the terms are added up here.
     let numbers: Vec<&str> = text.split(|char| !is_number(char)).filter(|part| !part.is_empty()).collect();
     let units: Vec<&str> = text.split(is_number).filter(|part| !part.is_empty()).collect();
     if !text.starts_with(is_number) || numbers.len() != units.len() {
