@@ -63,7 +63,6 @@ fn files_do_not_import_each_other_in_circles() {
 /// Modules that still import from each other's folders. This list may only shrink.
 const TANGLED_FOLDERS: &[&str] = &[
     "pipeline/admin/operate: admin_error audit backup installation log_purge quotes readmit redact replay tally",
-    "pipeline/insights/incidents: answers changes records",
 ];
 
 #[test]

@@ -2,14 +2,12 @@
 //! Does not own: storing answers (`watcher`), or what "normal" does to detection (vivace-detector).
 //! Guarantee: muting a service does not hide what others suffer from a culprit that is not muted.
 
-mod check;
 mod party;
 
 use vivace_api::answers::{Action, AnswerScope, IncidentAnswer};
 use vivace_api::changes::Change;
 
-pub use self::check::{CheckedMute, check};
-use self::party::Party;
+pub(crate) use self::party::Party;
 
 /// Sets `answers` and `muted` of an incident, as they were at this time.
 pub fn attach(change: &mut Change, answers: &[IncidentAnswer], at_ms: u64, is_masked: bool) {
@@ -105,7 +103,7 @@ fn ignoring<'a>(change: &Change, in_effect: impl Iterator<Item = &'a IncidentAns
     if ids.len() == change.ignored_by.len() { ids } else { Vec::new() }
 }
 
-fn matches(required: Option<&str>, name: &str) -> bool {
+pub(crate) fn matches(required: Option<&str>, name: &str) -> bool {
     required.is_none_or(|required| required == name)
 }
 

@@ -23,7 +23,6 @@ mod lateness;
 mod messages;
 mod new_errors;
 mod overview;
-pub mod phrase;
 mod points;
 pub(crate) mod presence;
 pub(crate) mod question;

@@ -17,6 +17,8 @@ pub mod alerts;
 pub mod answers;
 pub mod breakdown;
 pub mod changes;
+mod mute_check;
+pub mod phrase;
 mod records;
 pub mod routes;
 #[cfg(test)]

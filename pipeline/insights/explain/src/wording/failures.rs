@@ -1,6 +1,6 @@
 //! The words for requests that do not succeed: errors and refusals.
 
-use vivace_incidents::changes::phrase::{Phrase, phrase};
+use vivace_incidents::phrase::{Phrase, phrase};
 use vivace_model::quantity::percent;
 use vivace_trace::span_tree::SERVER;
 

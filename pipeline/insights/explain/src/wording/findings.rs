@@ -1,8 +1,8 @@
 //! The words for each kind of fact: a sentence with numbers, a clause for the headline, a figure and a detail.
 
 use vivace_api::explain::FindingKind;
-use vivace_incidents::changes::phrase::{Phrase, phrase};
 use vivace_incidents::changes::wording::number;
+use vivace_incidents::phrase::{Phrase, phrase};
 use vivace_model::quantity::{estimated_duration, percent};
 use vivace_model::time_units::HOUR;
 

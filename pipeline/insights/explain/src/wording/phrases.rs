@@ -1,8 +1,8 @@
 //! The phrases for numbers, times and call sites that the sentences of several findings share.
 
 use vivace_api::explain::NodeKind;
-pub(super) use vivace_incidents::changes::phrase::listed;
-use vivace_incidents::changes::phrase::{Phrase, phrase};
+pub(super) use vivace_incidents::phrase::listed;
+use vivace_incidents::phrase::{Phrase, phrase};
 use vivace_model::UnixNanos;
 use vivace_model::quantity::{duration, estimated_duration};
 use vivace_model::time_units::MILLISECOND;

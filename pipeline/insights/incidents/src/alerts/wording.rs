@@ -12,8 +12,8 @@ use super::state::{
     Alert, AlertIncident, Alerts, Ending, FailureCause, GroupDetail, GroupDetails, OPEN_GROUPS_MAX, Subject,
 };
 use crate::changes::counting::nanos_of;
-use crate::changes::phrase::{Phrase, phrase};
 use crate::changes::question::{BASELINE_MIN, question};
+use crate::phrase::{Phrase, phrase};
 
 /// The incident of an alert as people read it, without its answers.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ const NODE_TYPES: [&str; 4] = ["service", "database", "queue", "external"];
 
 /// What takes part in an incident.
 #[derive(Clone, Copy)]
-pub(super) enum Party<'a> {
+pub(crate) enum Party<'a> {
     /// It has a namespace only if it shares its name. The empty name stands for the way of all spans to Vivace.
     Service { name: &'a str, namespace: Option<&'a str> },
     /// Its name is its host, or else its system.
@@ -22,7 +22,7 @@ pub(super) enum Party<'a> {
 
 impl<'a> Party<'a> {
     /// There is at least one.
-    pub(super) fn culprits(change: &'a Change) -> Vec<Self> {
+    pub(crate) fn culprits(change: &'a Change) -> Vec<Self> {
         // The API and stored mutes name a rule and its group as a dependency, so one comparison serves both.
         if let Some(name) = &change.alert_key {
             return vec![Self::Dependency { name, system: None }];
@@ -43,7 +43,7 @@ impl<'a> Party<'a> {
     }
 
     /// There is at least one.
-    pub(super) fn victims(change: &'a Change) -> Vec<Self> {
+    pub(crate) fn victims(change: &'a Change) -> Vec<Self> {
         let namesakes: Vec<_> =
             change.affected_namesakes.iter().filter_map(|path| path.split_once('/')).collect();
         let others = change.affected.iter().filter(|name| namesakes.iter().all(|(_, shared)| shared != name));
@@ -71,7 +71,7 @@ impl<'a> Party<'a> {
     }
 
     /// Whether the mute names it. That says nothing about the environment.
-    pub(super) fn is_named_by(self, mute: &IncidentAnswer) -> bool {
+    pub(crate) fn is_named_by(self, mute: &IncidentAnswer) -> bool {
         let scope = &mute.scope;
         let typed = match (self, &scope.service, &scope.dependency) {
             (_, None, None) => return true,

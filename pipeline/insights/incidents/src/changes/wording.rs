@@ -16,8 +16,8 @@ use vivace_summaries::timeline::millis;
 use vivace_trace::roles::CLOSE_SLACK;
 
 use super::counting::nanos_of;
-use super::phrase::{Phrase, listed, phrase};
 use super::question::{kind_of, operation_of};
+use crate::phrase::{Phrase, listed, phrase};
 
 /// The least factor of a slowdown that is written as a factor, not in percent.
 const TIMES_SLOWER_MIN: f64 = 2.0;

@@ -7,7 +7,7 @@ use vivace_api::changes::{Change, ChangeKind, IncidentState};
 use vivace_api::sentence::PartKind;
 use vivace_detector::{Minute, Service, Signal, incident_id};
 
-use crate::changes::phrase::{Phrase, phrase};
+use crate::phrase::{Phrase, phrase};
 
 /// Stands in for the service in the id of a stall.
 const ID_SERVICE: &str = "the watcher of Vivace";

@@ -26,7 +26,8 @@ use vivace_summaries::Scope;
 use vivace_summaries::routes::invalid;
 
 use super::incidents;
-use crate::answers::{check, scope_of};
+use crate::answers::scope_of;
+use crate::mute_check::check;
 use crate::watcher::answer_store::{AnswerError, Stored};
 use crate::watcher::damage;
 use crate::{IncidentStores, changes};

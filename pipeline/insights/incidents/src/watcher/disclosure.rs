@@ -142,7 +142,7 @@ mod tests {
     use vivace_api::changes::Culprit;
 
     use super::*;
-    use crate::changes::phrase::Phrase;
+    use crate::phrase::Phrase;
 
     fn cause(words: Phrase) -> String {
         let config =

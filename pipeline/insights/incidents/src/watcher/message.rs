@@ -259,7 +259,7 @@ mod tests {
     use vivace_api::changes::{Change, Culprit};
 
     use super::*;
-    use crate::changes::phrase::Phrase;
+    use crate::phrase::Phrase;
     use crate::watcher::IncidentsConfig;
 
     fn message(text: &str, status: Status) -> Message {

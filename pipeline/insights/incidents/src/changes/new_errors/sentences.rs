@@ -5,7 +5,7 @@ use vivace_api::sentence::PartKind;
 use vivace_model::counted;
 
 use super::kind::ErrorKind;
-use crate::changes::phrase::{Phrase, listed, phrase};
+use crate::phrase::{Phrase, listed, phrase};
 
 pub(super) const FIGURE: &str = "a new error";
 /// Maximum length of a message in a sentence, so that it stays a headline.

@@ -10,7 +10,7 @@ const NAMES_MAX: usize = 3;
 #[macro_export]
 macro_rules! phrase {
     ($($words:expr),+ $(,)?) => {
-        $crate::changes::phrase::Phrase::default()$(.and($words))+
+        $crate::phrase::Phrase::default()$(.and($words))+
     };
 }
 pub use phrase;

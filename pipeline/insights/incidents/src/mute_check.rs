@@ -1,5 +1,5 @@
 //! Compares the names of a new mute with recent spans and incidents, and suggests the nearest for one that none has.
-//! Does not own: which names match (`party`).
+//! Does not own: which names match (`answers`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,8 +14,7 @@ use vivace_summaries::namesakes::ServiceKey;
 use vivace_summaries::service_map::{Node, Unjoined, service_map};
 use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
-use super::matches;
-use super::party::Party;
+use crate::answers::{Party, matches};
 use crate::changes::{change_of, findings};
 
 /// Maximum number of names that a warning lists if none is near.
@@ -24,11 +23,11 @@ const MATCHES_NOTHING: &str = "this mute matches nothing so far";
 
 /// What the spans say about a mute.
 #[derive(Debug)]
-pub struct CheckedMute {
+pub(crate) struct CheckedMute {
     /// The scope to store.
-    pub scope: AnswerScope,
+    pub(crate) scope: AnswerScope,
     /// Set if it matches nothing, or more than its name says.
-    pub warning: Option<String>,
+    pub(crate) warning: Option<String>,
 }
 
 /// A service in one environment. What its spans lack is empty.
@@ -40,7 +39,7 @@ struct Sender {
 }
 
 /// Checks a mute against as much of the range as the caller may aggregate.
-pub async fn check(scope: Scope, mute: &IncidentAnswer) -> Result<CheckedMute, QueryError> {
+pub(crate) async fn check(scope: Scope, mute: &IncidentAnswer) -> Result<CheckedMute, QueryError> {
     let end = scope.range.end;
     let earliest_start = end.before(Duration::from_nanos(scope.nanos_max()));
     let scope = scope.during(scope.range.start.max(earliest_start)..end);
