@@ -181,12 +181,10 @@ fn second_stage(stage: &SecondStage) -> Result<()> {
 }
 
 fn not_compare(series: &MetricsExpr) -> Result<()> {
-    match series {
-        MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. } => {
-            Err(ParseError::invalid("compare() must be the last stage, and no math is possible with it"))
-        }
-        _ => Ok(()),
+    if series.is_comparison() {
+        return Err(ParseError::invalid("compare() must be the last stage, and no math is possible with it"));
     }
+    Ok(())
 }
 
 fn numeric(attribute: &Attribute, function: &str) -> Result<()> {

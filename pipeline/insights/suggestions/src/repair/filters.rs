@@ -2,8 +2,7 @@
 
 use vivace_keyword_parser::read_operator;
 use vivace_traceql_syntax::ast::BinaryOp::{And, Or};
-use vivace_traceql_syntax::ast::Visit;
-use vivace_traceql_syntax::ast::{Attribute, FieldExpr};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Visit};
 
 use super::tokens::{Token, TokenKind, bracketed, find, source, split, starts_with};
 use super::vocabulary::Vocabulary;

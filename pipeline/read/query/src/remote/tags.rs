@@ -7,8 +7,7 @@ use vivace_model::UnixNanos;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue, Search};
-use vivace_traceql_syntax::ast::{Attribute, Query, Target};
-use vivace_traceql_syntax::parse_lenient_filter;
+use vivace_traceql_syntax::ast::{Attribute, Query, Target, Visit};
 
 use super::call::{Call, RequestKind, run_all};
 use super::dialect::Dialect;
@@ -35,13 +34,12 @@ impl RemoteSource {
         let windows = search_windows(time, self.config.history_search_range_max)?;
 
         let mut dialect = Dialect::default();
-        let mut filter = parse_lenient_filter(&query.search.query);
-        if let Some(filter) = &mut filter {
+        let mut rewritten = Query::clone(&query.tree);
+        for filter in rewritten.filters_mut() {
             dialect.rewrite_filter(filter);
         }
 
-        let rewritten_filter = Query::of_filter(filter).to_string();
-        let lookup = TagLookup { search: &query.search, rewritten_filter, tags_max };
+        let lookup = TagLookup { search: &query.search, rewritten_filter: rewritten.to_string(), tags_max };
 
         self.ask(&query.caller, self.config.answer_bytes_max, |call| async move {
             dialect.warn_if_misread(&call);
