@@ -1,13 +1,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use vivace_model::Partition;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
     FoundSeries, Label, LabelValue, PartialSeries, SearchJob, SeriesKind, label_value,
 };
 
-use super::fixture::NOW;
+use super::fixture::{NOW, span, traces};
 use super::scripted::{Scripted, block_at, nothing, partition, paths, with_range_limits};
 use crate::Config;
 
@@ -199,6 +200,26 @@ async fn series_of_a_block_stay_cached_while_the_time_range_moves() {
         assert_eq!(samples[sample]["timestampMs"], "1080000");
     }
     assert_eq!(querier.finds().iter().filter(|job| paths(job).contains(&path)).count(), 1);
+}
+
+#[tokio::test]
+async fn only_a_comparison_searches_a_block_again_when_the_range_starts_later_in_it() {
+    for (query, searches) in
+        [("%7Bname%3D%22compare%22%7D%7Ccount_over_time()", 1), ("%7B%7D%7Ccompare(%7Bfalse%7D)", 2)]
+    {
+        let querier = Scripted::new(|_| Ok(Found::Series(FoundSeries::default())));
+        let fixture = querier.fixture(config()).await;
+        fixture.ingest(Partition(0), 1, &traces(vec![span("a", 1030), span("b", 1210)])).await;
+        fixture.refresh().await;
+
+        for start in [1140, 1200] {
+            let path = format!("/api/metrics/query_range?q={query}&start={start}&end=1260&step=60");
+            let answer = fixture.get(&path, &[]).await;
+            assert_eq!(answer.status, 200, "{}", answer.text());
+        }
+
+        assert_eq!(querier.finds().iter().flat_map(paths).count(), searches, "{query}");
+    }
 }
 
 #[tokio::test]

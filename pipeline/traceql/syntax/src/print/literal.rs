@@ -71,7 +71,7 @@ fn duration(f: &mut Formatter<'_>, nanoseconds: i64) -> fmt::Result {
 impl Literal {
     /// Parses a word as a constant.
     #[must_use]
-    pub fn from_word(word: &str) -> Option<Self> {
+    pub(crate) fn from_word(word: &str) -> Option<Self> {
         Some(match word {
             "nil" => Self::Nil,
             "true" => Self::Bool(true),
