@@ -2,15 +2,13 @@
 //! Owns: sharing one read of a chain among concurrent refreshes, and that a state goes back only with its chain.
 //! Does not own: when to refresh (notifications, and readers whose View is too old).
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use object_store::ObjectStore;
 use parking_lot::RwLock;
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Mutex;
 use vivace_model::{Clock, Partition};
 
 use crate::paths::ChainPaths;
@@ -18,10 +16,6 @@ use crate::{Chain, LedgerError, LedgerMemory, Metrics, PartitionState, View, Vio
 
 /// Partitions read concurrently.
 const PARTITIONS_AT_ONCE: usize = 16;
-/// Interval at which [`ViewKeeper::wait_for`] reads without a notification.
-const WAIT_POLL: Duration = Duration::from_millis(200);
-/// Timeout of [`ViewKeeper::wait_for`].
-const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The newest [`View`] of a topic. Cheap to clone; clones share it.
 #[derive(Clone, Debug)]
@@ -38,9 +32,6 @@ pub struct ViewKeeper {
 struct Slot {
     chain: Chain,
     newest: RwLock<PartitionState>,
-    /// Notified at each change. Not a watch channel: that wakes its receivers in random order, and simulations must be
-    /// reproducible.
-    changes: Notify,
     /// Number of reads that have begun.
     begun: AtomicU64,
     /// Locked while reading.
@@ -100,7 +91,6 @@ impl ViewKeeper {
             slots.push(Arc::new(Slot {
                 chain: chain.with_metrics(self.metrics.clone()).with_memory(self.memory.clone()),
                 newest: RwLock::new(PartitionState::counted(&self.topic, partition, &self.memory.account)),
-                changes: Notify::new(),
                 begun: 0.into(),
                 last: Mutex::new(LastRead { number: 0, result: Ok(()), loaded: false }),
             }));
@@ -123,12 +113,6 @@ impl ViewKeeper {
     #[must_use]
     pub fn current(&self) -> View {
         View::new(self.slots.read().iter().map(|slot| slot.newest.read().clone()).collect())
-    }
-
-    /// The chain of a partition, to append to.
-    #[must_use]
-    pub fn chain(&self, partition: Partition) -> Option<Chain> {
-        self.slot(partition).map(|slot| slot.chain.clone())
     }
 
     /// Refreshes all partitions and returns the view, which includes every entry that existed at the time of the call.
@@ -160,7 +144,7 @@ impl ViewKeeper {
     /// # Errors
     /// As [`Chain::load`]; an error is shared too. [`LedgerError::Invalid`] if the topic does not have the partition.
     pub async fn refresh(&self, partition: Partition) -> Result<PartitionState, LedgerError> {
-        self.known_slot(partition)?.refresh().await
+        self.slot(partition)?.refresh().await
     }
 
     /// Reads a partition up to entry `sequence`, which a notification has named, with one request for each new entry.
@@ -169,8 +153,8 @@ impl ViewKeeper {
     /// # Errors
     /// As [`Self::refresh`].
     pub async fn follow(&self, partition: Partition, sequence: u64) -> Result<(), LedgerError> {
-        let slot = self.known_slot(partition)?;
-        while slot.reached(sequence).is_none() {
+        let slot = self.slot(partition)?;
+        while slot.sequence() < sequence {
             let known = slot.newest.read().clone();
             match slot.chain.next(&known).await? {
                 Some(state) => slot.publish(state, None),
@@ -180,48 +164,10 @@ impl ViewKeeper {
         Ok(())
     }
 
-    /// Waits until the state of a partition includes entry `sequence`, reading the chain as often as needed.
-    ///
-    /// # Errors
-    /// As [`Self::refresh`]; [`LedgerError::Unavailable`] if the entry does not appear within ten seconds.
-    pub async fn wait_for(&self, partition: Partition, sequence: u64) -> Result<PartitionState, LedgerError> {
-        let slot = self.known_slot(partition)?;
-        let deadline = tokio::time::Instant::now() + WAIT_MAX;
-        loop {
-            if let Some(state) = slot.reached(sequence) {
-                return Ok(state);
-            }
-            slot.refresh().await?;
-            if let Some(state) = slot.reached(sequence) {
-                return Ok(state);
-            }
-            if tokio::time::Instant::now() >= deadline {
-                return Err(slot.chain.not_there(sequence));
-            }
-            // Whether someone else's read or the time ends the wait, the loop looks again.
-            drop(tokio::time::timeout(WAIT_POLL, slot.reach(sequence)).await);
-        }
-    }
-
-    /// Updates a partition with a state from elsewhere, such as an append in the same process; older states are
-    /// ignored.
-    ///
-    /// # Panics
-    /// If it is not of this topic.
-    pub fn offer(&self, state: PartitionState) {
-        assert_eq!(state.topic(), &*self.topic, "a keeper keeps one topic");
-        if let Some(slot) = self.slot(state.partition()) {
-            slot.publish(state, None);
-        }
-    }
-
-    fn slot(&self, partition: Partition) -> Option<Arc<Slot>> {
-        self.slots.read().get(usize::try_from(partition.0).ok()?).map(Arc::clone)
-    }
-
     /// Checked because the partition may come from a notification of a process with other settings.
-    fn known_slot(&self, partition: Partition) -> Result<Arc<Slot>, LedgerError> {
-        self.slot(partition).ok_or_else(|| LedgerError::Invalid {
+    fn slot(&self, partition: Partition) -> Result<Arc<Slot>, LedgerError> {
+        let slot = self.slots.read().get(partition.0 as usize).map(Arc::clone);
+        slot.ok_or_else(|| LedgerError::Invalid {
             path: ChainPaths::new(&self.topic, partition).folder().to_string(),
             source: Violation::OtherPartition { topic: self.topic.to_string(), partition },
         })
@@ -229,22 +175,8 @@ impl ViewKeeper {
 }
 
 impl Slot {
-    fn reached(&self, sequence: u64) -> Option<PartitionState> {
-        let state = self.newest.read();
-        (state.sequence() >= sequence).then(|| state.clone())
-    }
-
-    /// Waits until a read has seen the entry.
-    async fn reach(&self, sequence: u64) {
-        loop {
-            let mut changed = pin!(self.changes.notified());
-            // From here on no change is missed, not even one before the await.
-            changed.as_mut().enable();
-            if self.newest.read().sequence() >= sequence {
-                return;
-            }
-            changed.await;
-        }
+    fn sequence(&self) -> u64 {
+        self.newest.read().sequence()
     }
 
     async fn refresh(&self) -> Result<PartitionState, LedgerError> {
@@ -279,15 +211,11 @@ impl Slot {
 
     /// Keeps a state that is newer, or that the store has `instead_of` the kept one.
     fn publish(&self, state: PartitionState, instead_of: Option<&PartitionState>) {
-        {
-            let mut newest = self.newest.write();
-            let replaces = instead_of.is_some_and(|known| known.is_same(&newest) && !known.is_same(&state));
-            if state.sequence() <= newest.sequence() && !replaces {
-                return;
-            }
+        let mut newest = self.newest.write();
+        let replaces = instead_of.is_some_and(|known| known.is_same(&newest) && !known.is_same(&state));
+        if state.sequence() > newest.sequence() || replaces {
             *newest = state;
         }
-        self.changes.notify_waiters();
     }
 }
 

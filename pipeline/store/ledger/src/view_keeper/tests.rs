@@ -1,4 +1,5 @@
-use object_store::memory::InMemory;
+use std::time::Duration;
+
 use tokio::task::JoinSet;
 use vivace_doubles::store::{Faults, FaultyStore};
 use vivace_model::{ErrorKind, ManualClock};
@@ -10,6 +11,10 @@ const CALLERS: usize = 50;
 
 fn keeper(store: &FaultyStore, partitions: u32) -> ViewKeeper {
     ViewKeeper::new(Arc::new(store.clone()), TOPIC, partitions, Arc::new(ManualClock::new(WRITTEN)))
+}
+
+fn chain_of(keeper: &ViewKeeper, partition: u32) -> Chain {
+    keeper.slot(Partition(partition)).unwrap().chain.clone()
 }
 
 /// Every call takes a moment, so that calls meet.
@@ -32,15 +37,14 @@ fn a_keeper_follows_its_chains() {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 3);
         assert_eq!(keeper.refresh_all().await.unwrap(), keeper.current());
-        let chain = keeper.chain(Partition(1)).unwrap();
+        let chain = chain_of(&keeper, 1);
         let empty = keeper.current().partitions()[1].clone();
         let state = chain.append(&empty, &proposal(lost(0..5), 1)).await.unwrap();
         assert_eq!(keeper.current().end(Partition(1)).0, 0);
         assert_eq!(keeper.refresh(Partition(1)).await.unwrap(), state);
         assert_eq!(keeper.current().partitions()[1], state);
-        grow(&keeper.chain(Partition(0)).unwrap(), keeper.current().partitions()[0].clone(), 70).await;
+        grow(&chain_of(&keeper, 0), keeper.current().partitions()[0].clone(), 70).await;
         assert_eq!(self::keeper(&store, 3).refresh_all().await.unwrap(), keeper.refresh_all().await.unwrap());
-        assert!(keeper.chain(Partition(3)).is_none());
         assert_eq!(keeper.refresh(Partition(3)).await.unwrap_err().kind(), ErrorKind::Invalid);
     });
 }
@@ -83,7 +87,7 @@ fn a_refresh_sees_all_that_was_there_before_it() {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 1);
         let mut state = keeper.refresh_all().await.unwrap().partitions()[0].clone();
-        let chain = keeper.chain(Partition(0)).unwrap();
+        let chain = chain_of(&keeper, 0);
         let mut others = JoinSet::new();
         for _ in 0..100 {
             // Somebody's read is under way, begun before the entry below exists.
@@ -102,8 +106,7 @@ fn a_dropped_refresh_leaves_the_rest_working() {
     paused(async {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 1);
-        let state =
-            grow(&keeper.chain(Partition(0)).unwrap(), keeper.current().partitions()[0].clone(), 3).await;
+        let state = grow(&chain_of(&keeper, 0), keeper.current().partitions()[0].clone(), 3).await;
         let mut callers = JoinSet::new();
         for _ in 0..CALLERS {
             let keeper = keeper.clone();
@@ -121,7 +124,7 @@ fn a_notification_costs_one_request_for_each_entry() {
         let store = FaultyStore::new(1, slow());
         let (reader, writer) = (keeper(&store, 1), keeper(&store, 1));
         let empty = reader.refresh_all().await.unwrap().partitions()[0].clone();
-        let written = grow(&writer.chain(Partition(0)).unwrap(), empty, 2).await;
+        let written = grow(&chain_of(&writer, 0), empty, 2).await;
         let calls = store.fault_counts().calls;
         for _ in 0..2 {
             reader.follow(Partition(0), 2).await.unwrap();
@@ -135,36 +138,15 @@ fn a_notification_costs_one_request_for_each_entry() {
 }
 
 #[test]
-fn waiting_ends_with_the_entry() {
+fn a_late_read_does_not_take_a_state_back() {
     paused(async {
-        let store = FaultyStore::new(1, slow());
-        let keeper = keeper(&store, 1);
-        let empty = keeper.refresh_all().await.unwrap().partitions()[0].clone();
-        let waiter = keeper.clone();
-        let chain = keeper.chain(Partition(0)).unwrap();
-        let (waited, written) = tokio::join!(waiter.wait_for(Partition(0), 3), async {
-            tokio::time::sleep(Duration::from_secs(2)).await;
-            grow(&chain, empty, 3).await
-        });
-        assert_eq!(waited.unwrap(), written);
-        assert_eq!(keeper.wait_for(Partition(0), 2).await.unwrap(), written);
-        let error = keeper.wait_for(Partition(0), 4).await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Unavailable);
-        assert!(error.to_string().contains("00000000000000000004.json"), "{error}");
-    });
-}
-
-#[test]
-fn offered_states_never_go_back() {
-    paused(async {
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        let keeper = ViewKeeper::new(store, TOPIC, 1, Arc::new(ManualClock::new(WRITTEN)));
+        let keeper = keeper(&FaultyStore::new(1, slow()), 1);
         let empty = keeper.current().partitions()[0].clone();
-        let state =
-            keeper.chain(Partition(0)).unwrap().append(&empty, &proposal(lost(0..5), 1)).await.unwrap();
-        keeper.offer(state.clone());
-        keeper.offer(empty);
+        let state = grow(&chain_of(&keeper, 0), empty.clone(), 1).await;
+
+        let slot = keeper.slot(Partition(0)).unwrap();
+        slot.publish(state.clone(), None);
+        slot.publish(empty, None);
         assert_eq!(keeper.current().partitions()[0], state);
-        assert_eq!(keeper.wait_for(Partition(0), 1).await.unwrap(), state);
     });
 }
