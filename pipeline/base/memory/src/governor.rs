@@ -340,15 +340,6 @@ impl Governor {
         self.state.lock().total()
     }
 
-    /// Bytes that a part could reserve now without shrinking caches.
-    #[must_use]
-    pub fn free(&self, part: Part) -> usize {
-        let state = self.state.lock();
-        let beside = state.committed_beside(&self.shares, part);
-        let most = self.shares.of(part).ceiling.min(self.shares.budget().saturating_sub(beside));
-        most.saturating_sub(state.used(part))
-    }
-
     /// Number of refused reservations of a part.
     #[must_use]
     pub fn refused(&self, part: Part) -> u64 {

@@ -26,7 +26,7 @@ fn permits_grow_shrink_and_come_back() {
     let governor = governor();
     let mut permit = governor.reserve(Part::Groups, 30).unwrap();
     permit.grow(20).unwrap();
-    assert_eq!((permit.bytes(), governor.used(Part::Groups), governor.free(Part::Groups)), (50, 50, 0));
+    assert_eq!((permit.bytes(), governor.used(Part::Groups)), (50, 50));
     permit.resize(10).unwrap();
     permit.resize(12).unwrap();
     let other = permit.split(5);

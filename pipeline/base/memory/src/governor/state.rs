@@ -79,11 +79,6 @@ impl State {
         self.used.iter().fold(0, |sum, used| sum.saturating_add(*used))
     }
 
-    /// Bytes that all other parts use or are guaranteed.
-    pub(crate) fn committed_beside(&self, shares: &Shares, part: Part) -> usize {
-        committed_beside(&self.used, shares, part)
-    }
-
     /// Whether the part may reserve this many bytes.
     pub(crate) fn fit(&self, shares: &Shares, part: Part, bytes: usize) -> Fit {
         fit(&self.used, shares, part, bytes, 0)
@@ -188,6 +183,7 @@ impl State {
     }
 }
 
+/// Bytes that all other parts use or are guaranteed.
 fn committed_beside(used: &Usage, shares: &Shares, part: Part) -> usize {
     let others = Part::ALL.into_iter().filter(|other| *other != part);
     let committed = others.map(|other| used[other.index()].max(shares.of(other).guaranteed));
