@@ -27,7 +27,6 @@ const SPARE_TRACES_MIN: usize = 256;
 pub struct TracesMerger {
     limit: usize,
     traces: TopTraces,
-    more: bool,
 }
 
 impl TracesMerger {
@@ -35,28 +34,25 @@ impl TracesMerger {
     #[must_use]
     pub fn new(order: TraceOrder, limit: usize, spans_max: usize) -> Self {
         let kept = limit.saturating_add(limit.max(SPARE_TRACES_MIN));
-        Self { limit, traces: TopTraces::new(order, kept, spans_max), more: false }
+        Self { limit, traces: TopTraces::new(order, kept, spans_max) }
     }
 
     /// Adds the results of a job.
     pub fn add(&mut self, found: FoundTraces) {
-        self.more |= found.more;
         for trace in found.traces {
-            self.more |= self.traces.insert(trace);
+            self.traces.insert(trace);
         }
     }
 
     /// Adds the results of a job that returns full traces. Several jobs may find the same trace, and one of them may
     /// have missed its distant spans. So the version with most spans stays.
     pub fn add_full(&mut self, found: FoundTraces) {
-        self.more |= found.more;
-
         for trace in found.traces {
             if self.traces.get(&trace.trace_id).is_some_and(|known| span_count(known) >= span_count(&trace)) {
                 continue;
             }
             self.traces.remove(&trace.trace_id);
-            self.more |= self.traces.insert(trace);
+            self.traces.insert(trace);
         }
     }
 
@@ -75,12 +71,6 @@ impl TracesMerger {
     /// The traces so far, in order.
     pub fn best(&self) -> impl Iterator<Item = &FoundTrace> {
         self.traces.sorted().take(self.limit)
-    }
-
-    /// Whether there were more traces than the limit.
-    #[must_use]
-    pub fn more(&self) -> bool {
-        self.more || self.traces.len() > self.limit
     }
 
     /// The traces, in order.

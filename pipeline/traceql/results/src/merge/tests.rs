@@ -73,7 +73,6 @@ fn the_newest_stay_and_the_horizon_is_the_last_of_them() {
     assert_eq!(merger.horizon(), None);
     merger.add(FoundTraces { traces: vec![fragment(2, &[(1, 30)]), fragment(3, &[(1, 20)])], more: false });
     assert_eq!(merger.horizon(), Some(20));
-    assert!(merger.more());
     assert_eq!(merger.best().map(|trace| trace.trace_id[0]).collect::<Vec<_>>(), [2, 3]);
     // A fragment shows that trace 2 started long ago, so trace 1 is among the newest again.
     merger.add(FoundTraces { traces: vec![fragment(2, &[(0, 5)])], more: false });

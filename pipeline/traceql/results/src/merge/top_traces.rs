@@ -30,10 +30,6 @@ impl TopTraces {
         Self { ranking, capacity, spans_max, traces: HashMap::default(), order: BTreeSet::new(), bytes: 0 }
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.order.len()
-    }
-
     /// Estimated bytes of memory.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
