@@ -70,8 +70,6 @@ pub enum Coverage {
     /// In slices of all parts of the range, and where most are slow or have failed.
     #[default]
     Even,
-    /// The same with a few slices.
-    Sparse,
     /// Only in a few slices. That costs about a quarter.
     Rough,
 }

@@ -130,14 +130,12 @@ async fn a_sample_of_many_traces_is_bounded_and_has_the_rare_ones() {
 }
 
 #[tokio::test]
-async fn a_sparse_sample_has_the_rare_traces_and_a_rough_one_reads_least() {
+async fn an_even_sample_has_the_rare_traces_and_a_rough_one_reads_less() {
     let fixture = stored(4, 700).await;
     let caller = Caller::new(vec![TenantId::default()], None);
 
     let mut inspected = Vec::new();
-    for (coverage, covers_rare) in
-        [(Coverage::Even, true), (Coverage::Sparse, true), (Coverage::Rough, false)]
-    {
+    for (coverage, covers_rare) in [(Coverage::Even, true), (Coverage::Rough, false)] {
         let query = parse("{ name = `root` }").unwrap().into();
         let range = UnixNanos::from_secs(BEGIN)..UnixNanos::from_secs(END);
         let request = SampleRequest { query, range, spans_max: 320, coverage };
@@ -146,7 +144,7 @@ async fn a_sparse_sample_has_the_rare_traces_and_a_rough_one_reads_least() {
         assert_eq!(answer.value.covers_rare, covers_rare, "{coverage:?}");
         inspected.push(answer.totals.spans_inspected);
     }
-    assert!(inspected[2] < inspected[0], "{inspected:?}");
+    assert!(inspected[1] < inspected[0], "{inspected:?}");
 }
 
 #[tokio::test]
