@@ -29,7 +29,7 @@ pub(super) async fn name_if_unchanged(scope: &Scope, requests: &RequestQuery, ex
     let end = scope.range.end;
     let scope = scope.apart(end.before(Duration::from_mins(1))..end).estimating(false).extrapolating(true);
     let patience = PATIENCE.min(scope.engine.time_left(&scope.caller) / 2);
-    let mut incidents = match tokio::time::timeout(patience, incidents_in(&scope, only, 0)).await {
+    let mut incidents = match tokio::time::timeout(patience, incidents_in(&scope, only)).await {
         Ok(Ok(found)) => found,
         Ok(Err(error)) => return explanation.notes.push(wording::incidents_unknown(&error)),
         Err(elapsed) => return explanation.notes.push(wording::incidents_unknown(&elapsed)),

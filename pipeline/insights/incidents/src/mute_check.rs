@@ -185,7 +185,7 @@ fn host_named_like_system(mute: &IncidentAnswer, dependencies: &[&Node]) -> Opti
 
 async fn is_in_incident(scope: &Scope, mute: &IncidentAnswer) -> Result<bool, QueryError> {
     let scope = scope.apart(scope.range.clone());
-    let incidents = findings::incidents_in(&scope, None, 0).await?;
+    let incidents = findings::incidents_in(&scope, None).await?;
 
     Ok(incidents.iter().map(change_of).any(|change| {
         let parties = [Party::culprits(&change), Party::victims(&change)].concat();

@@ -96,17 +96,13 @@ struct Search<'a> {
     replayed_until: Option<Minute>,
 }
 
-/// The incidents of the range, as they were known at its end, and those that ended within `lookback` nanoseconds of
-/// that. With a service, only those that it causes or suffers from.
-pub async fn incidents_in(
-    scope: &Scope,
-    service: Option<&str>,
-    lookback: u64,
-) -> Result<Vec<Incident>, QueryError> {
-    Ok(findings_in(scope, service, lookback, Replaying::All).await?.incidents)
+/// The incidents of the range, as they were known at its end. With a service, only those that it causes or suffers
+/// from.
+pub async fn incidents_in(scope: &Scope, service: Option<&str>) -> Result<Vec<Incident>, QueryError> {
+    Ok(findings_in(scope, service, 0, Replaying::All).await?.incidents)
 }
 
-/// The same, with how far the range was judged.
+/// The same with those that ended within `lookback` nanoseconds of the range's end, and how far the range was judged.
 pub(super) async fn findings_in(
     scope: &Scope,
     service: Option<&str>,
