@@ -15,7 +15,6 @@ use vivace_model::counted;
 use vivace_model::quantity::bytes;
 use vivace_operate::backup::{Backup, Copier, RestorePoint, before_loss};
 use vivace_operate::installation::Site;
-use vivace_storage::Keys;
 
 use crate::settings::CommandSettings;
 
@@ -25,13 +24,9 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 pub(crate) async fn open_site(settings: &CommandSettings) -> Result<Site> {
     let locations = &settings.locations;
     locations.refuse_old_settings()?;
-    let store = vivace_storage::open_for_transfer(
-        &locations.storage_url,
-        &locations.data_dir,
-        Keys::Store,
-        &ledger_folder(),
-    )
-    .await?;
+    let store =
+        vivace_storage::open_for_transfer(&locations.storage_url, &locations.data_dir, &ledger_folder())
+            .await?;
     Ok(locations.site(store)?)
 }
 

@@ -70,10 +70,9 @@ impl Keys {
 pub async fn open_for_transfer(
     url: &str,
     data_dir: &Path,
-    keys: Keys,
     probe: &object_store::path::Path,
 ) -> Result<Arc<dyn ObjectStore>, StorageError> {
-    open_patiently(STORAGE_URL, url, data_dir, keys, probe).await
+    open_patiently(STORAGE_URL, url, data_dir, Keys::Store, probe).await
 }
 
 /// As [`open_for_transfer`], for the folder or bucket of a backup.
@@ -150,7 +149,7 @@ mod tests {
             let of_backup = open_backup(url, Keys::Store, &probe).await.unwrap_err();
             assert_eq!(of_backup.to_string(), format!("the backup's URL {problem}"));
 
-            let of_store = open_for_transfer(url, Path::new(""), Keys::Store, &probe).await.unwrap_err();
+            let of_store = open_for_transfer(url, Path::new(""), &probe).await.unwrap_err();
             assert_eq!(of_store.to_string(), format!("VIVACE_STORAGE_URL {problem}"));
         }
     }
