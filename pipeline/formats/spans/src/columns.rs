@@ -121,12 +121,6 @@ impl OpenBlock {
         }
     }
 
-    /// The tenant of the spans.
-    #[must_use]
-    pub const fn tenant(&self) -> &TenantId {
-        &self.tenant
-    }
-
     /// The trace id of each span.
     pub fn trace_ids(&self) -> impl Iterator<Item = &[u8; 16]> {
         self.spans.trace_id.iter()
