@@ -52,7 +52,7 @@ impl Query {
         ]
     }
 
-    /// What the start page of 0.3 asks, without `extrapolate`, so that earlier releases can be compared.
+    /// An overview of all services that is loaded at once. The part `company` measures the web UI's own start page.
     pub(super) fn start_page() -> [Self; 5] {
         let newest = "/api/search?order=newest&limit=10&spss=1";
         let failed = "{ nestedSetParent < 0 && status = error }";
@@ -78,13 +78,10 @@ impl Query {
 }
 
 /// Removes what depends on how spans are divided into blocks and jobs: statistics, and the choice of examples.
-/// Also removes the sparklines of services, as earlier releases ignore their `step`.
 pub(super) fn comparable(mut answer: Value) -> Value {
     let remove = |object: &mut Value, field| drop(object.as_object_mut().map(|fields| fields.remove(field)));
     remove(&mut answer, "metrics");
-    for (list, field) in
-        [("series", "exemplars"), ("groups", "traceID"), ("groups", "spanID"), ("services", "series")]
-    {
+    for (list, field) in [("series", "exemplars"), ("groups", "traceID"), ("groups", "spanID")] {
         let items = answer.get_mut(list).and_then(Value::as_array_mut);
         items.into_iter().flatten().for_each(|item| remove(item, field));
     }

@@ -66,11 +66,8 @@ impl<'a> Bucket<'a> {
             add_digests(&folder, &partition.to_string(), &store, &mut files).await?;
         }
 
-        // Earlier releases have no counts.
-        if digests.of_all.join(TOPIC).join(COUNTS).exists() {
-            let folder = Box::pin(counts_with_copies(blocks, digests, installation.partitions)).await?;
-            add_digests(&folder, COUNTS, &store, &mut files).await?;
-        }
+        let counts = Box::pin(counts_with_copies(blocks, digests, installation.partitions)).await?;
+        add_digests(&counts, COUNTS, &store, &mut files).await?;
 
         let mut ingester = installation.start_stage(Stage::Ingester, &[]).await?;
         append_recent(&installation, recent).await?;

@@ -147,9 +147,7 @@ impl Step {
         server.kill()?;
         ensure!(live_blocks(&subject.store())?.len() == blocks.len(), "the compactor has merged blocks");
 
-        if subject.store().join("digests").join(TOPIC).join(COUNTS).exists() {
-            Box::pin(settle_counts(&subject.store(), partitions_of(blocks))).await?;
-        }
+        Box::pin(settle_counts(&subject.store(), partitions_of(blocks))).await?;
 
         fresh(folder)?;
         link_all(&subject.store().join("digests"), folder)?;
