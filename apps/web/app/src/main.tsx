@@ -53,7 +53,7 @@ const VIEWS: Record<string, Component> = {
   status: lazyComponent(() => import("./status/Status")),
 };
 
-/** The address that the attributes of an explanation had up to release 0.5. */
+/** The short address of the attributes of an explanation. */
 function Compare(): JSX.Element {
   onSettled(() => redirect(href("explain", { by: "auto", ...Object.fromEntries(params()), view: "attributes" })));
   return null;

@@ -68,7 +68,7 @@ struct OverridesFile {
     /// Tempo's name.
     #[serde(deserialize_with = "or_default")]
     overrides: Tenants,
-    /// Our older name of the same.
+    /// The same, but `defaults` is the name of a tenant here.
     #[serde(deserialize_with = "or_default")]
     tenants: Tenants,
 }

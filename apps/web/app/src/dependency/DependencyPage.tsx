@@ -120,7 +120,7 @@ export default function DependencyPage(): JSX.Element {
 
   const isMeant = (dependency: Dependency): boolean =>
     (!system || dependency.system === system) && (!type || dependency.type === type);
-  // A saved link may have an earlier name of the system, such as `mssql`.
+  // A link may have another spelling of the system, such as `mssql`.
   const chosen = (all: Dependency[]): Dependency | undefined => (all.length === 1 ? all[0] : all.find(isMeant));
   // A sample may lack a rare dependency, or one of its spellings, so the exact answer follows.
   const found = createPacedRefinedLoad("counts", () => ({ name }), dependencies);

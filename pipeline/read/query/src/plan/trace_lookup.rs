@@ -25,7 +25,7 @@ const JOB_DIGESTS_MAX: usize = 4;
 pub(crate) struct TraceQuery {
     pub(crate) tenant: TenantId,
     pub(crate) request: TraceRequest,
-    /// What queriers are asked for. Older ones send more.
+    /// What queriers are asked for.
     pub(crate) excerpt: Excerpt,
 }
 
