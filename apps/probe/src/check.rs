@@ -5,12 +5,13 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use parking_lot::Mutex;
 use reqwest::StatusCode;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
 use vivace_api::{ApiError, Client};
-use vivace_model::Clock;
+use vivace_model::{Clock, backoff};
 
 use crate::journal::Journal;
 use crate::metrics::Metrics;
@@ -18,8 +19,7 @@ use crate::sender::TENANT_ADVICE;
 use crate::spans::{Comparison, SLACK_SECONDS, Sent, count_query};
 
 /// Pauses between two attempts.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const PAUSES: ExponentialBuilder = backoff::exponential(Duration::from_millis(50), Duration::from_secs(1));
 /// Most wrong responses to keep for the report.
 const FAULTS_MAX: usize = 20;
 
@@ -59,7 +59,7 @@ impl Checker {
     pub(crate) async fn find(&self, sent: &Sent, lookup: Lookup) -> Verdict {
         let started = Instant::now();
         let mut late = false;
-        let mut pause = PAUSE_MIN;
+        let mut pauses = PAUSES.build();
         loop {
             match self.ask(sent, lookup).await {
                 Ok(seen) if seen == Comparison::default() => return Verdict::Correct,
@@ -90,8 +90,7 @@ impl Checker {
                     }
                 }
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(pauses.next().unwrap_or_default()).await;
         }
     }
 
@@ -99,7 +98,7 @@ impl Checker {
     /// comparison.
     pub(crate) async fn count(&self) -> Option<Verdict> {
         let started = Instant::now();
-        let mut pause = PAUSE_MIN;
+        let mut pauses = PAUSES.build();
         loop {
             let asked = self.journal.countable()?;
             let from = asked.started.as_secs().saturating_sub(SLACK_SECONDS);
@@ -125,8 +124,7 @@ impl Checker {
                     }
                 }
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(pauses.next().unwrap_or_default()).await;
         }
     }
 

@@ -125,10 +125,9 @@ pub(super) fn matches(node: &Node<'_>, matcher: &Matcher) -> Vec<String> {
 /// All that a span has, uncut. `start` is that of the trace.
 pub(super) fn everything(node: &Node<'_>, start: u64, with_resource: bool) -> Vec<Line> {
     let span = node.span;
-    let id = |id: &[u8]| id.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let about = format!(
         "span {}, {}, at +{} for {}",
-        id(&span.span_id),
+        hex::encode(&span.span_id),
         Kind::from_number(span.kind).name(),
         exact_duration(span.start_time_unix_nano.saturating_sub(start)),
         exact_duration(span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano)),
@@ -146,7 +145,9 @@ pub(super) fn everything(node: &Node<'_>, start: u64, with_resource: bool) -> Ve
         part(format!("event {} at +{after}", event.name), &event.attributes);
     }
     for link in &span.links {
-        part(format!("link to span {} of trace {}", id(&link.span_id), id(&link.trace_id)), &link.attributes);
+        let title =
+            format!("link to span {} of trace {}", hex::encode(&link.span_id), hex::encode(&link.trace_id));
+        part(title, &link.attributes);
     }
     if with_resource && !node.resource.is_empty() {
         part("resource".to_owned(), node.resource);
