@@ -49,6 +49,12 @@ impl TenantId {
         header.map_or_else(|| Ok(Self::default()), |id| String::from_utf8_lossy(id).parse())
     }
 
+    /// The tenant that a part of an object's path names. Paths escape no other character of an id than `*`.
+    #[must_use]
+    pub fn of_path_part(part: &str) -> Option<Self> {
+        part.replace("%2A", "*").parse().ok()
+    }
+
     /// The tenant of a request, by the values of its header. A proxy may repeat the header, but not change it.
     ///
     /// # Errors

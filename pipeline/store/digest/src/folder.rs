@@ -229,9 +229,7 @@ fn partition_folder(topic: &str, partition: impl Display) -> Path {
 
 /// None if the folder is not that of a tenant.
 fn tenant_of_folder(folder: &Path) -> Option<TenantId> {
-    let encoded = folder.filename()?.strip_prefix("tenant=")?;
-    // No other character of a tenant is percent-encoded.
-    encoded.replace("%2A", "*").parse().ok()
+    TenantId::of_path_part(folder.filename()?.strip_prefix("tenant=")?)
 }
 
 fn is_digest_or_catalog(file: &Path) -> bool {

@@ -71,8 +71,7 @@ impl SavedFile {
             "traces" => Kind::Trace(subject.parse().ok()?),
             _ => return None,
         };
-        // Paths escape no other character of a tenant's name.
-        let tenant = tenant.replace("%2A", "*").parse().ok()?;
+        let tenant = TenantId::of_path_part(tenant)?;
         let file = Self { tenant, kind, hash: u64::from_str_radix(hash, 16).ok()?, bytes };
         (file.path() == *path).then_some(file)
     }

@@ -31,9 +31,7 @@ pub fn folder(tenant: &str, document: &str) -> String {
 #[must_use]
 pub fn tenant_of(path: &Path) -> Option<TenantId> {
     let name = path.prefix_match(&Path::from(FOLDER))?.next()?;
-
-    // Paths escape no other character of a tenant's name.
-    name.as_ref().replace("%2A", "*").parse().ok()
+    TenantId::of_path_part(name.as_ref())
 }
 
 /// The tenants that have a folder.
