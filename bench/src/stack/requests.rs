@@ -52,7 +52,7 @@ impl Query {
         ]
     }
 
-    /// An overview of all services that is loaded at once. The part `company` measures the web UI's own start page.
+    /// An overview of all services that is loaded at once. The command `company` measures the web UI's own start page.
     pub(super) fn start_page() -> [Self; 5] {
         let newest = "/api/search?order=newest&limit=10&spss=1";
         let failed = "{ nestedSetParent < 0 && status = error }";

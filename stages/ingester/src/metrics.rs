@@ -90,7 +90,7 @@ metrics! {
         pub(crate) panics: Counter,
         /// Requests for recent data.
         pub(crate) recent_requests: Counter,
-        /// Earlier name of vivace_ingester_recent_requests_total.
+        /// The same as vivace_ingester_recent_requests_total.
         recent_questions: Counter = recent_requests.clone(),
         /// Requests for recent data that were refused.
         pub(crate) recent_refused: Counter,

@@ -44,7 +44,7 @@ pub struct Month {
     #[arg(long, default_value = "target/bench-month")]
     pub(super) data: PathBuf,
     /// Spans per second. With the default, the blocks take about 12 GB.
-    #[arg(long, alias = "rates", default_value_t = TEAM_RATE, value_parser = value_parser!(u64).range(RATE_MIN..))]
+    #[arg(long, default_value_t = TEAM_RATE, value_parser = value_parser!(u64).range(RATE_MIN..))]
     rate: u64,
     /// Hours of a day. With fewer, a higher rate fits the disk.
     #[arg(long, default_value_t = 24, value_parser = value_parser!(u64).range(1..=24))]

@@ -167,7 +167,7 @@ mod tests {
             rows as "spans": Family<[(&'static str, String); 1], Counter>,
             /// Requests.
             requests: Counter,
-            /// Earlier name of test_requests_total.
+            /// The same as test_requests_total.
             questions: Counter = requests.clone(),
             /// Time of a merge.
             #[metric(unit = Seconds)]
@@ -196,7 +196,7 @@ test_spans_total{tenant="a"} 7
 # HELP test_requests Requests.
 # TYPE test_requests counter
 test_requests_total 1
-# HELP test_questions Earlier name of test_requests_total.
+# HELP test_questions The same as test_requests_total.
 # TYPE test_questions counter
 test_questions_total 1
 # HELP test_merge_seconds Time of a merge.

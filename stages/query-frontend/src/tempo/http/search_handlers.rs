@@ -240,7 +240,7 @@ parameters! {
     /// What a metrics query asks for.
     struct SeriesQuery {
         text: Option<String> = Parameter::text("q", "A metrics query in TraceQL.").required(),
-        older_name: Option<String> = Parameter::text("query", "An older name of `q`.").undocumented(),
+        other_name: Option<String> = Parameter::text("query", "Tempo's other name of `q`.").undocumented(),
         range: RecentRange,
         max_age: Parsed<Duration> = MAX_AGE,
     }
@@ -273,7 +273,7 @@ async fn series(
 ) -> Result<(QueryResult<TimeSeries>, Remarks), QueryError> {
     let ApiRequest { api, caller, .. } = request;
     let missing = || QueryError::Invalid("q is missing: a metrics query such as { } | rate()".into());
-    let query = &params.query.text.or(params.query.older_name).ok_or_else(missing)?;
+    let query = &params.query.text.or(params.query.other_name).ok_or_else(missing)?;
     let range = params.query.range.at(api.now())?;
 
     // Tempo's parameter `mode` has no effect here.
