@@ -59,7 +59,8 @@ fn machine_and_group() -> Option<(u64, Option<u64>)> {
     let figures = ProcessRefreshKind::nothing().without_tasks();
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, figures);
 
-    let group = system.process(pid).and_then(Process::cgroup_limits);
+    // The library finds no limit for a group without a memory controller, as below the init process of a container.
+    let group = system.process(pid).and_then(Process::cgroup_limits).or_else(|| system.cgroup_limits());
     Some((system.total_memory(), group.map(|limits| limits.total_memory)))
 }
 
