@@ -52,7 +52,7 @@ pub(super) async fn run(command: AlertsCommand, terminal: Terminal) -> Result<Ou
 }
 
 async fn apply(api: &Api, path: &Path, prune: bool, terminal: Terminal) -> Result<Output> {
-    let text = read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let text = read(path).with_context(|| format!("cannot read {}", crate::file::name(path)))?;
     let alerts = NewAlerts { alerts: None, file: Some(text), prune };
     let response = api.post(&["api", "save", "alerts"], &alerts).await?;
 

@@ -25,19 +25,20 @@ impl Progress {
 
     /// Has only the text of [`Self::show`].
     pub(super) fn of_text() -> Self {
-        Self::new(ProgressBar::no_length(), "", "{msg}")
+        Self(ProgressBar::no_length())
     }
 
     fn new(bar: ProgressBar, doing: &'static str, template: &str) -> Self {
-        let style = ProgressStyle::with_template(template).expect("the templates are constants");
-        Self(bar.with_style(style).with_message(doing))
+        Self(bar.with_style(style(template)).with_message(doing))
     }
 
     pub(super) fn add(&self, more: u64) {
         self.0.inc(more);
     }
 
+    /// Shows a text instead of the numbers.
     pub(super) fn show(&self, text: String) {
+        self.0.set_style(style("{msg}"));
         self.0.set_message(text);
     }
 
@@ -50,6 +51,10 @@ impl Progress {
     pub(super) fn clear(&self) {
         self.0.finish_and_clear();
     }
+}
+
+fn style(template: &str) -> ProgressStyle {
+    ProgressStyle::with_template(template).expect("the templates are constants")
 }
 
 #[cfg(test)]

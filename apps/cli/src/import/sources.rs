@@ -146,6 +146,9 @@ impl Sources {
             found.files += usize::from(report.spans > 0);
             found.problems += report.problem_count;
         }
+
+        // Reading is some batches ahead of the server, so "0s left" would be wrong.
+        progress.show("importing: waiting for the server".into());
         if batch.spans() > 0 {
             send(batch);
         }
