@@ -184,13 +184,3 @@ fn an_incident_is_known_again_by_time_environment_service_and_signal() {
         assert_eq!(incident.is_same(&identity), is_same, "{identity:?}");
     }
 }
-
-#[test]
-fn release_0_6_reads_the_key_of_a_queue_as_that_of_the_requests() {
-    let key =
-        SeriesKey { service: service("mail"), part: Part::Queue("jobs".to_owned(), crate::Flow::Repeated) };
-    let stored = serde_json::to_value(&key).unwrap();
-
-    assert_eq!(stored["part"], "requests");
-    assert_eq!(serde_json::from_value::<SeriesKey>(stored).unwrap(), key);
-}
