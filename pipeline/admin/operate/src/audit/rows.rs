@@ -1,5 +1,5 @@
 //! The deep audit of a block: reads every row, and checks what readers and merges rely on.
-//! Owns: the rules for the order of rows and row groups in each format version, and for bounds and filters of row groups.
+//! Owns: the rules for the order of rows and row groups in each format version, and for their bounds and filters.
 //! Memory: one row group, and 16 bytes for each trace of the block.
 
 use arrow::array::{AsArray, RecordBatch};

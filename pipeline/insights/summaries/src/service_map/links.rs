@@ -2,8 +2,8 @@
 //!
 //! An answered call counts as the span that answers it. An unanswered one counts as the span of its caller, and so does
 //! one whose answer is not its child, because a platform has withheld the span between them.
-//! Does not own: which spans are joined ([`vivace_traceql_evaluation::joins`]), whose an address is (`addresses`), and which
-//! messages go through a queue instead (`queues`).
+//! Does not own: which spans are joined ([`vivace_traceql_evaluation::joins`]), whose an address is (`addresses`),
+//! and which messages go through a queue instead (`queues`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -95,7 +95,7 @@ impl SeriesCollector {
         self
     }
 
-    /// Whether comparisons count only what facets need: see [`Hints::facets`](vivace_traceql_evaluation::Hints::facets).
+    /// Whether comparisons count only what facets need: see [`vivace_traceql_evaluation::Hints::facets`].
     pub(crate) fn for_facets(mut self, facets: bool) -> Self {
         for pipeline in &mut self.pipelines {
             if let PipelineCollector::Compared(compare) = pipeline {
