@@ -90,7 +90,7 @@ fn the_limit_counts_all_files_of_an_archive() {
 
 #[test]
 fn only_an_archive_from_a_stream_is_in_memory() {
-    let text = format!("{}\n{}", otlp([1]), "\n".repeat(4 << 20));
+    let text = format!("{}\n{}", otlp([1]), format!("{:999}\n", "").repeat(2000));
     let archive = zipped(&[("a", text.as_bytes())], (Stored, false));
     let reserve = |bytes: usize| bytes < archive.len();
 
