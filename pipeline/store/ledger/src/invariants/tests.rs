@@ -55,7 +55,10 @@ fn broken_chains_are_found() {
         (expired(&[]), "no blocks"),
         (expired(&[1, 1]), "twice"),
         (compacted(&[1], vec![BlockMeta { rows: 11, ..block(3, 0..10) }]), "merges 10 rows"),
-        (compacted(&[1], vec![]), "merges 10 rows"),
+        (
+            EntryBody::Compacted { inputs: vec![block_id(1)], outputs: vec![], duplicates: 0, expired: 0 },
+            "merges 10 rows",
+        ),
     ] {
         let found = with(body);
         assert!(found.contains(word), "{found}, not {word}");

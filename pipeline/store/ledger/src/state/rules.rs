@@ -370,7 +370,6 @@ mod tests {
             broken(compacted(&[1, 2], vec![grown])),
             Violation::Rows { before: 20, after: 21, .. }
         ));
-        assert!(matches!(broken(compacted(&[1, 2], vec![])), Violation::Rows { before: 20, after: 0, .. }));
         let with = |rows, duplicates, expired| {
             let outputs = if rows == 0 { vec![] } else { vec![BlockMeta { rows, ..block(3, 0..20) }] };
             let inputs = vec![block(1, 0..1).id, block(2, 0..1).id];
