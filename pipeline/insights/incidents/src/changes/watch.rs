@@ -62,8 +62,8 @@ pub struct Watch {
 pub struct Progress {
     #[serde(default, rename = "detector")]
     checkpoints: Checkpoints,
-    #[serde(rename = "checkpoints", skip_serializing)]
-    old_checkpoints: Option<OldCheckpoints>,
+    #[serde(default, rename = "checkpoints", skip_serializing)]
+    old_checkpoints: OldCheckpoints,
     #[serde(default)]
     lateness: Lateness,
     /// The filter of the spans that were left out. With another, the open incidents are judged again.
@@ -74,8 +74,8 @@ pub struct Progress {
     upgrade: Option<Upgrade>,
 }
 
-/// The checkpoints of release 0.6, which 0.7 stores empty. Their roles are outdated, so only their minute is read.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+/// The checkpoints that release 0.6 has stored. Their roles are outdated, so only their minute is read.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 struct OldCheckpoints {
     next: Minute,
 }
@@ -85,16 +85,10 @@ impl Progress {
     pub(crate) fn resumed<'a>(&self, records: impl Iterator<Item = &'a Incident>, now: UnixNanos) -> Self {
         let mut progress = self.clone();
         if self.has_other_roles() {
-            let checkpoint =
-                self.old_checkpoints.as_ref().map_or(0, |old| old.next).max(self.checkpoints.next);
+            let checkpoint = self.checkpoints.next.max(self.old_checkpoints.next);
             progress.upgrade = Some(Upgrade::new(checkpoint, records, minute_of(now.0)));
         }
         progress
-    }
-
-    /// Whether it was read from a snapshot that the next one will migrate.
-    pub(crate) const fn has_old_format(&self) -> bool {
-        self.old_checkpoints.is_some()
     }
 
     fn has_other_roles(&self) -> bool {

@@ -60,25 +60,20 @@ impl Reporter {
         documents: &SharedDocuments,
         current: &mut Documents,
     ) -> Self {
-        let now = shared.api.now();
         let records = current.records();
-
-        // A migration waits for the end of the rolling update, because the writers of the old format cannot read the
-        // new one. Until then, the state has all that is new.
-        let is_migration = records.progress().is_some_and(Progress::has_old_format);
-        let first_snapshot = if is_migration { now.after(SNAPSHOT_EVERY) } else { UnixNanos(0) };
-
         Self {
             shared: Arc::clone(shared),
             tenant: tenant.clone(),
             documents: Arc::clone(documents),
             versions_read: current.versions_read(),
-            progress: records.progress().map(|progress| progress.resumed(records.incidents(), now)),
+            progress: records
+                .progress()
+                .map(|progress| progress.resumed(records.incidents(), shared.api.now())),
             answers: Arc::default(),
             rules: Rules::default(),
             unrecorded: Watched::default(),
-            next_snapshot: first_snapshot,
-            next_fill: first_snapshot,
+            next_snapshot: UnixNanos(0),
+            next_fill: UnixNanos(0),
             is_compacted: false,
             attributes: BTreeMap::new(),
         }

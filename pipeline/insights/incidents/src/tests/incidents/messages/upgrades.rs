@@ -48,22 +48,14 @@ async fn watch_seldom(installation: &Installation, minutes: u64) {
     }
 }
 
-async fn stored_snapshot(installation: &Installation) -> Document<Json> {
-    let mut records = Document::new(&installation.store, &watch::folder(TenantId::DEFAULT, watch::RECORDS));
-    records.reload().await.unwrap();
-    records
-}
-
-async fn set_in_progress(installation: &Installation, field: &str, value: Json) {
-    let mut records = stored_snapshot(installation).await;
-    let mut snapshot = Json::clone(records.value());
-    snapshot["details"]["progress"][field] = value;
-    records.replace(snapshot).await.unwrap();
-}
-
 /// The format in the stored progress stands for the roles.
 async fn upgrade(earlier: &Installation, options: Options, spans: Vec<ResourceSpans>) -> Installation {
-    set_in_progress(earlier, "format", json!("counts/0")).await;
+    let mut records =
+        Document::<Json>::new(&earlier.store, &watch::folder(TenantId::DEFAULT, watch::RECORDS));
+    records.reload().await.unwrap();
+    let mut snapshot = Json::clone(records.value());
+    snapshot["details"]["progress"]["format"] = json!("counts/0");
+    records.replace(snapshot).await.unwrap();
 
     let mut upgraded = Installation::with(options, spans, NOW.0 - (UPGRADE - 2) * MINUTE).await;
     upgraded.store = Arc::clone(&earlier.store);
@@ -216,24 +208,4 @@ async fn the_mute_of_a_host_covers_the_service_that_answers_there() {
         json!([incident["service"], incident["urgent"], incident["muted"]]),
         json!(["checkout", true, true])
     );
-}
-
-#[tokio::test]
-async fn a_snapshot_is_migrated_only_after_the_rolling_update_and_incidents_are_sent_meanwhile() {
-    let installation = with_old_roles(vec![service("orders", "GET /x", 0..54, NEVER)]).await;
-    watch_seldom(&installation, 5).await;
-    set_in_progress(&installation, "checkpoints", json!({"next": 0, "environments": []})).await;
-    let old = stored_snapshot(&installation).await;
-
-    let mut watchers = [installation.watcher()];
-    installation.watch(&mut watchers, 14).await;
-    assert_eq!(stored_snapshot(&installation).await.next_number(), old.next_number());
-    assert_eq!(installation.states(), ["open"]);
-
-    installation.watch(&mut watchers, 5).await;
-    let migrated = stored_snapshot(&installation).await;
-    let details = &migrated.value()["details"];
-    assert_eq!(details["progress"].get("checkpoints"), None);
-    assert_eq!(details["incidents"][0]["id"], installation.messages()[0]["id"]);
-    assert_eq!(installation.states(), ["open"]);
 }
