@@ -203,6 +203,7 @@ async fn compare(
         let mut answer = report.await?;
         if about.is_none_or(|about| about == ChangeKind::Version) {
             Box::pin(open_incident::name_if_unchanged(&scope, &requests, &mut answer.value)).await;
+            scope.require_own_version()?;
         }
         Ok(answer)
     };

@@ -67,6 +67,8 @@ pub(super) async fn mark(scope: &Scope, incidents: &mut [Incident], answers: &[I
         for incident in incidents {
             match Box::pin(accounting_for(scope, incident, answers)).await {
                 Ok(ids) => incident.ignored_by = ids,
+                // No later error or timeout may hide this one, because it fails the whole round.
+                Err(error @ QueryError::OtherVersion) => return Err(error),
                 Err(error) => outcome = Err(error),
             }
         }
