@@ -61,7 +61,8 @@ async fn upgrade() -> Result<()> {
         ensure!(after == before, "{path} gives {after:?}, but gave {before:?}");
     }
 
-    let audit = bucket.compactor.operate(&["audit", "--deep"]).await?.status;
+    let operator = Vivace::prepare(bucket.cluster.options("operator", Stage::All))?;
+    let audit = operator.operate(&["audit", "--deep"]).await?.status;
     ensure!(audit.success(), "the audit ended with {audit}");
     Ok(())
 }
