@@ -118,7 +118,8 @@ impl Formats {
     /// From the first request until all spans are in listed blocks.
     async fn cpu_seconds(&self, format: &Format, requests: &[Request], spans: usize) -> Result<f64> {
         fresh(&self.data)?;
-        let (port, mut settings) = (free_port()?, settings(&format_duration(self.block_age)));
+        let port = free_port()?;
+        let mut settings = settings(&format_duration(self.block_age));
         settings.push((format!("VIVACE_DISTRIBUTOR_{}_LISTEN", format.port), format!("127.0.0.1:{port}")));
         let server = Server::start(&self.binary, &self.data, &settings).await?;
         let before = server.cpu()?.total();

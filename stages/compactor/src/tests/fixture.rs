@@ -214,7 +214,8 @@ impl Fixture {
         assert_eq!(appended.spans, data.resource_spans[0].scope_spans[0].spans.len());
         let state = self.refreshed_state().await;
         let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
-        let (now, sealed) = (self.now(), block.seal());
+        let now = self.now();
+        let sealed = block.seal();
         let description = BlockDescription {
             tenant: self.tenant.clone(),
             partition: PARTITION,

@@ -53,7 +53,9 @@ async fn a_redaction_rewrites_a_block_by_id_as_slices_of_time() {
 
 /// Replaces the blocks by one, as a compactor does. Returns its number of row groups.
 async fn merge_all(rig: &Rig, config: BlockConfig, trace_rows_max: usize) -> usize {
-    let (state, store, now) = (rig.state().await, &rig.bucket.store, rig.clock.now());
+    let state = rig.state().await;
+    let store = &rig.bucket.store;
+    let now = rig.clock.now();
     let offsets = OffsetRange::new(Offset(0), state.end());
     let description = BlockDescription { offsets, level: 1, ..state.live().to_vec()[0].description(now) };
     let input = |block: &Arc<BlockMeta>| CompactionInput { path: block.path(), file_bytes: block.bytes };

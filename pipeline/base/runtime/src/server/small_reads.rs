@@ -162,7 +162,8 @@ mod tests {
     #[tokio::test]
     async fn only_plain_data_frames_are_split_however_the_bytes_arrive() {
         let payload: Vec<u8> = (0..=250).cycle().take(PAYLOAD_BYTES_MAX + 1).collect();
-        let (headers, padded) = (1, 8);
+        let headers = 1;
+        let padded = 8;
         let whole = [
             HTTP2_PREFACE.to_vec(),
             frame(headers, 0, &payload[..10_000]),

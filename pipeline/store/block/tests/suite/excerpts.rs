@@ -100,7 +100,8 @@ proptest! {
         let mut one = trace.clone();
         let scopes = one.resource_spans.iter_mut().flat_map(|group| &mut group.scope_spans);
         scopes.for_each(|scope| scope.spans.retain(|span| span.span_id == first.span_id));
-        let (block, sealed) = (open(&data, &config), open(&data, &config).seal());
+        let block = open(&data, &config);
+        let sealed = open(&data, &config).seal();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (reader, path, length) = runtime.block_on(reader_of(&data, &config, at_once));
         for excerpt in [Excerpt::Outline, Excerpt::Span(span_id), Excerpt::Events { events_max: 2 }] {

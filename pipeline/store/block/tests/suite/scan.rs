@@ -178,7 +178,8 @@ proptest! {
         projection.fixed.insert(schema::START_TIME);
         let open = open(&data, &config);
         let from_open = open.scan(&projection, range.as_ref()).map(|batch| rows(&batch, &projection)).unwrap_or_default();
-        let (from_open, sealed) = (ordered(from_open), open.seal());
+        let from_open = ordered(from_open);
+        let sealed = open.seal();
         prop_assert_eq!(&from_open, &ordered(all_rows(&sealed.scan(&projection, range.as_ref()), &projection)));
         let unfiltered = sealed.scan(&projection, None);
         block_on(async {

@@ -239,7 +239,8 @@ impl KeepTraces for Since {
 
 #[tokio::test]
 async fn row_groups_in_which_nothing_has_expired_are_copied() {
-    let (blocks, since) = (Blocks::new(&parts(&stream()), &config()).await, 1050 * SECOND);
+    let blocks = Blocks::new(&parts(&stream()), &config()).await;
+    let since = 1050 * SECOND;
     let outcome = blocks.merge(&config(), LARGE, Some(Arc::new(Since(UnixNanos(since))))).await;
     let kept = stream().into_iter().filter(|span| span.start_time_unix_nano >= since).collect();
     assert_eq!(normal(&to_traces_data(&blocks.read(&outcome).await).unwrap()), normal(&data(kept)));

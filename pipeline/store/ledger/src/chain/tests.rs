@@ -109,7 +109,8 @@ fn what_breaks_a_rule_is_not_written() {
     });
 }
 
-/// Longest delay of a late put. It is so long that hardly any draw lets a put arrive while its writer retries.
+/// Maximum time by which the faulty store delays a PUT. The delay is random, and at this maximum it almost always
+/// outlasts the retries of the writer.
 const LATE_MAX: Duration = Duration::from_hours(24);
 
 #[test]
