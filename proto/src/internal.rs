@@ -44,6 +44,20 @@ impl Search {
     }
 }
 
+impl FoundSeries {
+    /// The intervals of all its series and rows.
+    pub fn intervals_mut(&mut self) -> impl Iterator<Item = &mut u32> {
+        let of_tables = self.tables.iter_mut().flat_map(|table| &mut table.intervals);
+        self.series.iter_mut().flat_map(|series| &mut series.intervals).chain(of_tables)
+    }
+
+    /// Says what the counts of all its series and tables are.
+    pub fn set_weighting(&mut self, weighting: Weighting) {
+        self.series.iter_mut().for_each(|series| series.set_weighting(weighting));
+        self.tables.iter_mut().for_each(|table| table.set_weighting(weighting));
+    }
+}
+
 impl RecentSharding {
     /// The sharding of the records of both.
     #[must_use]

@@ -47,7 +47,7 @@ mod tests {
     use crate::internal::querier_server::SERVICE_NAME;
 
     /// The protocol version, and the [`fingerprint`] of its messages.
-    const FINGERPRINT: (&str, u64) = ("v2", 0xf1a5_6f80_c06a_8bac);
+    const FINGERPRINT: (&str, u64) = ("v2", 0x7c9f_94ea_67d4_090f);
 
     /// FNV-1a of the definitions, without their comments and white space.
     fn fingerprint() -> u64 {

@@ -216,7 +216,7 @@ impl Collector {
         for group in groups.of(scanned) {
             let cells =
                 group.intervals.iter().map(|(step, stats)| self.cell_of(*step as usize, stats)).collect();
-            self.table.add_scanned(group.labels(), cells, self.axis.step);
+            self.table.add_scanned(&group.labels(), cells, self.axis.step);
             self.memory.resize(self.table.bytes())?;
         }
         Ok(())

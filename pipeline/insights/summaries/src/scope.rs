@@ -381,7 +381,7 @@ impl Scope {
 
         // The result is made of the groups, so it keeps their memory until the answer is encoded.
         let (result, memory) = compute(move || Ok((read(&groups), groups.into_memory()))).await?;
-        self.notes.lock().memory.merge(memory.into());
+        self.notes.lock().memory.merge(memory);
         Ok(result)
     }
 

@@ -28,9 +28,6 @@ pub enum QueryError {
     /// gets this.
     #[error("an attempt at the query was given up")]
     GivenUp,
-    /// Rollups give more series than a job may return. The engine then divides the aggregate, so no client gets this.
-    #[error("the results of rollups are too large for one job")]
-    RollupsTooLarge,
     /// The text of the query is no valid TraceQL.
     #[error("{0}")]
     Unparsed(Box<InvalidQuery>),
@@ -203,7 +200,6 @@ impl QueryError {
             | Self::RangeTooLong(_)
             | Self::TooManySpans(_)
             | Self::GivenUp
-            | Self::RollupsTooLarge
             | Self::Unparsed(_)
             | Self::NoTenant
             | Self::Tenant(_)

@@ -98,7 +98,6 @@ impl SearchQuery {
             full_traces: compiled.needs_full_trace(),
             lists_by_roles: is_table && compiled.trace_context() == TraceContext::Near,
             may_skip: !matches!(compiled.condition(), Condition::Always),
-            may_be_divided: false,
             suits,
         };
         query.suit_counts(&restricted.query, &compiled);

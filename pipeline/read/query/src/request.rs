@@ -182,6 +182,7 @@ impl SeriesRequest {
             sketches: !restricted.query.wants_tempo_quantiles(),
             extrapolation: extrapolates.then_some(extrapolation),
             limits_joins: false,
+            groupings: Vec::new(),
         };
 
         let range = UnixNanos(grid.start)..UnixNanos(days.as_ref().map_or(grid.end(), LocalDays::end));

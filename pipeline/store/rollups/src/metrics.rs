@@ -20,8 +20,8 @@ pub struct Metrics {
     collector: RollupCollector,
     /// The names of the attributes of the query.
     dimensions: Vec<String>,
-    /// One for each pipeline.
-    needs: Vec<Need>,
+    /// With the numbers of their pipelines.
+    needs: Vec<(usize, Need)>,
 }
 
 impl Metrics {
@@ -31,10 +31,11 @@ impl Metrics {
         let collector = RollupCollector::new(plan, groups)?;
         let of_query = plan.rollup_needs()?;
 
+        let tables = Table::of_pipelines(of_query, attributes)?;
         let mut needs = Vec::new();
-        for (pipeline, table) in Table::of_pipelines(of_query, attributes)?.into_iter().enumerate() {
+        for (pipeline, detail) in collector.details() {
             let shards = Shards::of_pipeline(&collector, pipeline);
-            needs.push(Need { table, shards, detail: collector.detail(pipeline) });
+            needs.push((pipeline, Need { table: tables[pipeline], shards, detail }));
         }
         Some(Self { collector, dimensions: of_query.attributes.iter().map(name_of).collect(), needs })
     }
@@ -54,7 +55,7 @@ impl Metrics {
 
 impl PageCollector for Metrics {
     fn needs(&self) -> Vec<Need> {
-        self.needs.clone()
+        self.needs.iter().map(|(_, need)| *need).collect()
     }
 
     fn can_use(&self, time: &Range<u64>) -> bool {
@@ -62,10 +63,9 @@ impl PageCollector for Metrics {
     }
 
     fn add(&mut self, page: &Page<'_>) -> Result<Times, ReadError> {
-        let pipelines: Vec<usize> =
-            (0..self.needs.len()).filter(|pipeline| page.is_for(self.needs[*pipeline])).collect();
-        let detail =
-            pipelines.iter().map(|pipeline| self.needs[*pipeline].detail).fold(Detail::Counts, Ord::max);
+        let of_page = || self.needs.iter().filter(|(_, need)| page.is_for(*need));
+        let pipelines: Vec<usize> = of_page().map(|(pipeline, _)| *pipeline).collect();
+        let detail = of_page().map(|(_, need)| need.detail).fold(Detail::Counts, Ord::max);
 
         let rollup = page.rollup(&self.dimensions, detail)?;
         Ok(self.collector.add(&rollup, &pipelines, page.extents())?.into_iter().collect())

@@ -46,7 +46,8 @@ impl ScanPlan {
     /// As [`Self::new`].
     pub fn without_health_checks(&self, search: &Search) -> Result<Option<Self>, EvalError> {
         let is_for_series = matches!(self.kind(), PlanKind::Series { .. });
-        if !is_for_series || !self.needs_full_trace() || !self.derives(Intrinsic::HealthCheck) {
+        if !is_for_series || !self.needs_full_trace() || !self.derives_of_traces_only(Intrinsic::HealthCheck)
+        {
             return Ok(None);
         }
 

@@ -10,6 +10,7 @@ mod full_trace;
 mod output;
 mod partly_known;
 mod projection;
+mod recent_queries;
 mod references;
 mod rollup_needs;
 mod starts;
@@ -101,6 +102,8 @@ pub enum PlanKind {
     Series {
         /// Function and labels of each pipeline.
         pipelines: Vec<(MetricsFunction, Vec<Attribute>)>,
+        /// For an aggregate: the pipelines of each grouping, whose measures share the rows of a table.
+        groupings: Vec<Range<usize>>,
         /// The intervals.
         grid: Grid,
         /// Exemplars at most.
@@ -190,7 +193,7 @@ impl ScanPlan {
     pub fn with_budget(search: &Search, budget: &WorkBudget) -> Result<Self, EvalError> {
         let range =
             (search.start != 0 || search.end != 0).then_some(UnixNanos(search.start)..UnixNanos(search.end));
-        Ok(Self::of_query(CompiledQuery::of_search(search)?, range, budget))
+        Ok(Self::of_query(recent_queries::compiled(search)?, range, budget))
     }
 
     /// About how many bytes planning a search goes through.
@@ -383,9 +386,9 @@ impl ScanPlan {
         self.query.derived.add_to(&spans.metered(&meter))
     }
 
-    /// Whether the query uses this derived field.
-    pub(crate) fn derives(&self, field: Intrinsic) -> bool {
-        self.query.derived.fields.contains(&field)
+    /// Whether the query uses this derived field, and no other that depends on the trace.
+    pub(crate) fn derives_of_traces_only(&self, field: Intrinsic) -> bool {
+        self.query.derived.fields.iter().filter(|derived| derived.needs_trace()).eq([&field])
     }
 
     /// Whether the query uses a derived field.

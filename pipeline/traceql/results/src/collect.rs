@@ -240,6 +240,7 @@ impl CollectorKind {
             }
             PlanKind::Series {
                 pipelines,
+                groupings,
                 grid,
                 exemplars_max,
                 rare_exemplars_only,
@@ -248,7 +249,7 @@ impl CollectorKind {
                 packs_sketches,
                 ratios,
             } => {
-                let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max)
+                let series = SeriesCollector::new(pipelines, groupings, *grid, *exemplars_max, *series_max)
                     .with_rare_exemplars_only(*rare_exemplars_only)
                     .packing_sketches(*packs_sketches)
                     .weighted_by(ratios.clone(), plan.sampling_unit());

@@ -4,14 +4,15 @@
 //! Guarantee: the result does not depend on how spans were split into jobs, as long as no job dropped a series.
 
 mod compare;
+mod counts;
 mod estimator;
 mod functions;
+mod group_table;
 mod margin;
 mod math;
 mod merged_pipeline;
 mod omissions;
 mod rare_spans;
-mod raw_series;
 mod sketches;
 mod stages;
 mod steps;
@@ -24,19 +25,19 @@ mod tests;
 use std::sync::Arc;
 
 use vivace_model::{IndirectSort, Weight};
-use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
+use vivace_proto::internal::{Exemplar, FoundSeries, FoundTable, GroupingShape, PartialSeries, Weighting};
 use vivace_traceql_evaluation::{EvalError, Grid, LabelKey};
 use vivace_traceql_syntax::ast::{BinaryOp, Literal, MetricsExpr, MetricsFunction, TreeNode, Visit};
 
-use self::estimator::Estimator;
 use self::merged_pipeline::MergedPipeline;
 use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
 use crate::{GroupLimit, LocalDays};
 
+pub use self::counts::ValueCounts;
+pub use self::group_table::GroupTable;
 pub use self::margin::{Accuracy, Margin, Support};
 pub use self::omissions::{Extent, LargeTraces, Omissions, OrdinaryTraces, Sums, service_bit};
-pub use self::raw_series::{RawSeries, ValueCounts};
 
 /// Maximum number of series of `compare()`: it has a few dozen for each attribute, and needs all of them.
 const COMPARE_SERIES_MAX: usize = 20_000;
@@ -180,12 +181,24 @@ pub struct SeriesMerger {
     body: MetricsExpr,
     series_max: usize,
     groups: GroupLimit,
+    /// In an aggregate: one for each grouping.
     pipelines: Vec<MergedPipeline>,
+    /// In an aggregate: one for each pipeline of the query.
+    columns: Vec<Column>,
     truncated: bool,
     lacks_rare_errors: bool,
     error_tables: Vec<Arc<[u8]>>,
     /// None unless it extrapolates.
     sampling: Option<Sampling>,
+}
+
+/// What a pipeline of an aggregate measures.
+#[derive(Debug)]
+struct Column {
+    grouping: usize,
+    function: MetricsFunction,
+    /// Whether it is the first of its grouping.
+    is_counted: bool,
 }
 
 impl SeriesMerger {
@@ -199,9 +212,9 @@ impl SeriesMerger {
             most if is_compare => most.max(COMPARE_SERIES_MAX),
             most => most,
         };
-        let pipelines = functions
-            .into_iter()
-            .map(|(_, function, by)| MergedPipeline::new(function.clone(), by.is_empty(), grid, &options));
+        let pipelines = functions.into_iter().map(|(spans, function, by)| {
+            MergedPipeline::new(spans, function.clone(), by.is_empty(), grid, &options)
+        });
         let (pipelines, groups) = (pipelines.collect(), options.groups);
         let sampling = options.extrapolate.then(Sampling::default);
         Self {
@@ -209,6 +222,7 @@ impl SeriesMerger {
             series_max,
             groups,
             pipelines,
+            columns: Vec::new(),
             truncated: false,
             lacks_rare_errors: false,
             error_tables: Vec::new(),
@@ -225,6 +239,28 @@ impl SeriesMerger {
         self
     }
 
+    /// Makes it add up the tables of an aggregate, if there are any groupings.
+    #[must_use]
+    pub fn with_groupings(mut self, shapes: &[GroupingShape]) -> Self {
+        if shapes.is_empty() {
+            return self;
+        }
+
+        let mut pipelines = std::mem::take(&mut self.pipelines).into_iter();
+        for (grouping, shape) in shapes.iter().enumerate() {
+            let mut own: Vec<_> = pipelines.by_ref().take(shape.pipelines as usize).collect();
+            for (position, merged) in own.iter().enumerate() {
+                self.columns.push(Column {
+                    grouping,
+                    function: merged.function.clone(),
+                    is_counted: position == 0,
+                });
+            }
+            self.pipelines.push(own.remove(0).into_grouping(*shape, &own));
+        }
+        self
+    }
+
     /// Adds the results of a job.
     ///
     /// # Errors
@@ -234,15 +270,49 @@ impl SeriesMerger {
         self.truncated |= found.truncated;
         self.lacks_rare_errors |= found.lacks_rare_errors;
         self.error_tables.extend(found.error_table.map(Arc::from));
-        for mut series in found.series {
-            if let Some(sampling) = &mut self.sampling {
-                sampling.add(&mut series);
-            }
-            let pipeline = self.pipelines.get_mut(series.pipeline as usize);
-            pipeline.ok_or_else(|| EvalError::Batch("series of no pipeline".into()))?.add(series)?;
-            self.groups.check(self.bytes())?;
+        for series in found.series {
+            self.add_series(series)?;
+            self.check_limit()?;
+        }
+        for table in found.tables {
+            self.add_table(table)?;
+            self.check_limit()?;
         }
         Ok(())
+    }
+
+    /// The limit admits as many rows of a table as steps of series. The governor still counts all their memory.
+    fn check_limit(&self) -> Result<(), EvalError> {
+        let tables = self.pipelines.iter().filter_map(|merged| merged.table.as_ref());
+        self.groups.check(self.bytes() - tables.map(GroupTable::unused_bytes).sum::<usize>())
+    }
+
+    fn add_series(&mut self, mut series: PartialSeries) -> Result<(), EvalError> {
+        if let Some(sampling) = &mut self.sampling {
+            sampling.add(&mut series);
+        }
+        if self.columns.is_empty() {
+            return self.pipelines.get_mut(series.pipeline as usize).ok_or_else(of_no_pipeline)?.add(series);
+        }
+        if series.intervals.is_empty() {
+            return Ok(());
+        }
+
+        let Column { grouping, function, is_counted } =
+            self.columns.get(series.pipeline as usize).ok_or_else(of_no_pipeline)?;
+        let merged = &mut self.pipelines[*grouping];
+        merged.approximate |= matches!(function, MetricsFunction::QuantileOverTime(..));
+        merged.table.as_mut().ok_or_else(of_no_pipeline)?.add_series(function, series, *is_counted)
+    }
+
+    fn add_table(&mut self, table: FoundTable) -> Result<(), EvalError> {
+        if let Some(sampling) = &mut self.sampling {
+            sampling.sampled |= table.weighting() == Weighting::Sampled;
+        }
+
+        let merged = self.pipelines.get_mut(table.grouping as usize).ok_or_else(of_no_pipeline)?;
+        merged.approximate |= table.is_coarse;
+        merged.table.as_mut().ok_or_else(of_no_pipeline)?.add_table(table)
     }
 
     /// Makes the series estimates, with margins: some jobs have read a sample in which most traces have this weight.
@@ -251,18 +321,15 @@ impl SeriesMerger {
             return;
         }
 
-        for (merged, (spans, ..)) in self.pipelines.iter_mut().zip(self.body.metrics_pipelines()) {
-            merged.estimate(one_in, spans.as_filter(), omissions);
+        for merged in &mut self.pipelines {
+            merged.estimate(one_in, omissions);
         }
     }
 
     /// About how many spans a stored one of its sample stands for; none if senders have dropped few.
     #[must_use]
     pub fn sender_weight(&self) -> Option<u64> {
-        let items = self
-            .pipelines
-            .iter()
-            .flat_map(|merged| merged.partials.iter().flat_map(|partial| merged.items(partial)));
+        let items = self.pipelines.iter().flat_map(MergedPipeline::items_by_series).flatten();
         let weight = estimator::sender_weight(items).round() as u64;
         (weight > 1).then_some(weight)
     }
@@ -282,13 +349,13 @@ impl SeriesMerger {
     /// Whether it counts failed or slow spans, and a good part of these may be in large traces that the sample lacks.
     #[must_use]
     pub fn lacks_rare_spans(&self, one_in: u64, omissions: &Omissions) -> bool {
-        self.pipelines.iter().zip(self.body.metrics_pipelines()).any(|(merged, (spans, ..))| {
-            let Some(filter) = spans.as_filter().filter(|filter| rare_spans::requires_rare(filter)) else {
+        self.pipelines.iter().any(|merged| {
+            let Some(filter) = merged.filter.as_ref().filter(|filter| rare_spans::requires_rare(filter))
+            else {
                 return false;
             };
 
-            let items = merged.partials.iter().flat_map(|partial| merged.items(partial));
-            let counted: f64 = items.map(|item| item.spans).sum();
+            let counted: f64 = merged.items_by_series().flatten().map(|item| item.spans).sum();
             omissions.vanishing_spans(one_in, Some(filter)) > VANISHING_SHARE_MAX * counted
         })
     }
@@ -297,12 +364,13 @@ impl SeriesMerger {
     #[must_use]
     pub fn count_accuracy(&self) -> Option<Accuracy> {
         let points = self.pipelines.iter().flat_map(|merged| {
-            merged.partials.iter().flat_map(move |partial| {
+            merged.items_by_series().flat_map(move |items| {
                 let mut counts = vec![0.0; merged.grid.intervals as usize];
-                for item in merged.items(partial) {
+                for item in &items {
                     counts[item.interval as usize] += item.spans;
                 }
-                counts.into_iter().zip(merged.margins(&[partial], Estimator::counts))
+                let margins = merged.estimator.map(|estimator| estimator.counts(&items));
+                counts.into_iter().zip(margins.unwrap_or_default())
             })
         });
         self.accuracy_of(points)
@@ -313,8 +381,8 @@ impl SeriesMerger {
             return None;
         }
 
-        let mut partials = self.pipelines.iter().flat_map(|merged| &merged.partials);
-        let has_matches = partials.any(|partial| partial.total() > 0);
+        let mut items = self.pipelines.iter().flat_map(MergedPipeline::items_by_series).flatten();
+        let has_matches = items.any(|item| item.spans > 0.0);
         Some(Accuracy::of(points, has_matches))
     }
 
@@ -418,6 +486,10 @@ impl Line {
         let labels = labels.into_iter().map(|(name, value)| (name, value.literal())).collect();
         Series { labels, samples, margins, exemplars }
     }
+}
+
+fn of_no_pipeline() -> EvalError {
+    EvalError::Batch("results of no pipeline".into())
 }
 
 fn order_of(exemplar: &Exemplar) -> (u64, &[u8], &[u8]) {

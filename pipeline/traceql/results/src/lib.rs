@@ -26,12 +26,13 @@ mod packed_sketch;
 pub mod rollup;
 mod sketch;
 mod sort_key;
+pub mod table;
 mod trace_weights;
 
 pub use collect::series::compare::FACET_VALUES_MAX;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use finish::{
-    Accuracy, Extent, FinishOptions, Finished, LargeTraces, Margin, Omissions, OrdinaryTraces, RawSeries,
+    Accuracy, Extent, FinishOptions, Finished, GroupTable, LargeTraces, Margin, Omissions, OrdinaryTraces,
     Sampling, Series, SeriesMerger, Sums, Support, ValueCounts, finish, instant, service_bit,
 };
 pub use limits::GroupLimit;

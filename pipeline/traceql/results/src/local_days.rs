@@ -111,7 +111,7 @@ impl LocalDays {
 impl Run {
     /// Gives series that were counted for this run the numbers of all intervals.
     pub fn renumber(&self, found: &mut FoundSeries) {
-        for interval in found.series.iter_mut().flat_map(|series| &mut series.intervals) {
+        for interval in found.intervals_mut() {
             *interval = interval.saturating_add(self.first);
         }
     }

@@ -37,6 +37,11 @@ impl PackedSketch {
         if self.bytes.len() > self.joined_bytes { encode(self.joined()) } else { self.bytes }
     }
 
+    /// Whether nothing was counted.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
     /// Adds the counts of another.
     pub fn add(&mut self, other: &Self) {
         if self.bytes.is_empty() {

@@ -1,8 +1,8 @@
 //! Rollups: the count and the durations of spans, pre-aggregated by some dimensions and by period.
 //!
 //! ```text
-//! spans ─► fingerprints ─► builder ─► Rollup ─► merge: longer periods ─► collector ─► series
-//!    └─► encoding: new tuples ─┘        └─ limit: rare values become unknown └─ filter, pipeline
+//! spans ─► fingerprints ─► builder ─► Rollup ─► merge: longer periods ─► collector ─► series or tables
+//!    └─► encoding: new tuples ─┘        └─ limit: rare values become unknown └─ filter, pipeline, output
 //! ```
 //!
 //! Does not own: the choice of dimensions and periods, and storing rollups (vivace-rollups).
@@ -17,6 +17,7 @@ mod filter;
 mod fingerprints;
 mod limit;
 mod merge;
+mod output;
 mod pipeline;
 mod sketch_sum;
 mod split_keys;

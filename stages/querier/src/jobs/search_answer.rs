@@ -72,11 +72,7 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
     match found {
         Found::Traces(traces) => split_traces(traces, bytes_max),
         Found::Tags(tags) => split_tags(tags, bytes_max),
-        Found::Series(FoundSeries { series, truncated, lacks_rare_errors, error_table: None }) => {
-            split_list(series, bytes_max, |series| {
-                Found::Series(FoundSeries { series, truncated, lacks_rare_errors, error_table: None })
-            })
-        }
+        Found::Series(found) if found.error_table.is_none() => split_series(found, bytes_max),
         Found::Drawn(DrawnTraces { traces }) => {
             split_list(traces, bytes_max, |traces| Found::Drawn(DrawnTraces { traces }))
         }
@@ -107,6 +103,17 @@ fn split_traces(found: FoundTraces, bytes_max: usize) -> Vec<Found> {
     if let Some(Found::Traces(last)) = parts.last_mut() {
         last.more = found.more;
     }
+    parts
+}
+
+fn split_series(found: FoundSeries, bytes_max: usize) -> Vec<Found> {
+    let FoundSeries { series, tables, truncated, lacks_rare_errors, .. } = found;
+    let flags = || FoundSeries { truncated, lacks_rare_errors, ..FoundSeries::default() };
+
+    let mut parts = split_list(series, bytes_max, |series| Found::Series(FoundSeries { series, ..flags() }));
+    parts.extend(
+        tables.into_iter().map(|table| Found::Series(FoundSeries { tables: vec![table], ..flags() })),
+    );
     parts
 }
 

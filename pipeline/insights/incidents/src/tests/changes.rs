@@ -8,7 +8,7 @@ use serde_json::json;
 use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, Label, PartialSeries, SearchJob};
+use vivace_proto::internal::{FoundSeries, FoundTable, SearchJob};
 use vivace_proto::otlp::trace::span::Link;
 use vivace_proto::otlp::trace::{ResourceSpans, Status};
 use vivace_query_fixture::digest_blocks;
@@ -109,7 +109,7 @@ async fn a_table_gets_longer_steps_if_its_many_rows_end_before_the_range_does() 
         ..span(1, 0, 2, vec![])
     };
     let block = TracesData { resource_spans: vec![of_service("batch", (0..40_000).map(request).collect())] };
-    let querier = vivace_querier::Config { search_group_bytes_max: ByteSize::mib(5), ..Default::default() };
+    let querier = vivace_querier::Config { search_group_bytes_max: ByteSize::mib(3), ..Default::default() };
     let mut caller =
         Caller::with(Options { querier, ..Options::default() }, &[block], TracesData::default()).await;
     caller.range = NOW.0 - 4 * 3600 * S..NOW.0;
@@ -157,25 +157,31 @@ async fn only_the_last_hours_are_replayed_while_many_spans_are_not_counted() {
     }
 }
 
-/// A span a second in each partition, for the first pipeline of a job.
+/// A span a second in each partition, for the first grouping of a job.
 fn steady_series(job: &SearchJob) -> Found {
     let search = job.search.as_ref().unwrap();
     let Some(Kind::Series(kind)) = &search.kind else { return Found::Drawn(Default::default()) };
 
-    let service =
-        Label { name: "resource.service.name".into(), value: LabelKey::Text("orders".into()).message() };
-    let mut series = PartialSeries { labels: vec![service], ..PartialSeries::default() };
-    let only_counts = search.query.split("_over_time").next().unwrap().ends_with("count");
+    let labels = kind.groupings.first().map_or(0, |shape| shape.labels);
+    let mut table = FoundTable {
+        values: Vec::from_iter(
+            [LabelKey::text("orders"), LabelKey::Nil].map(|value| value.message().unwrap_or_default()),
+        ),
+        labels,
+        keys: (0..labels).map(|label| label.min(1)).collect(),
+        ..FoundTable::default()
+    };
     for interval in 0..kind.intervals {
         let start = kind.grid_start + u64::from(interval) * kind.step;
         let nanos = (start + kind.step).min(search.end).saturating_sub(start.max(search.start));
         if nanos >= S {
-            series.intervals.push(interval);
-            series.counts.push(nanos / S);
-            series.values.extend((!only_counts).then_some(1e6));
+            table.groups.push(0);
+            table.intervals.push(interval);
+            table.counts.push(nanos / S);
         }
     }
-    Found::Series(FoundSeries { series: vec![series], ..FoundSeries::default() })
+    let tables = if kind.groupings.is_empty() { Vec::new() } else { vec![table] };
+    Found::Series(FoundSeries { tables, ..FoundSeries::default() })
 }
 
 #[tokio::test(start_paused = true)]

@@ -16,6 +16,7 @@ use vivace_traceql_evaluation::joins::PARENT_REACH;
 use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::queues::{QueueBuilder, Queues, destination_attributes, is_consumer, is_no_consumer};
+use crate::JOB_GROUPS_MAX;
 use crate::addresses::{Address, Addresses, Target};
 use crate::dependencies::{Calls, call_attributes, call_of, text_of};
 use crate::latency::LatencyTally;
@@ -119,11 +120,11 @@ impl LinkGroupings {
     /// Adds the groupings to an aggregate.
     pub(super) fn new(aggregate: &mut Aggregate, around: Option<&str>, is_masked: bool) -> Self {
         aggregate.accepts_calls = true;
+        aggregate.job_groups_max = Some(JOB_GROUPS_MAX);
         let both_services = [Of::Parent, Of::Span].map(Of::attributes).concat();
         let by_address =
             [&Of::Span.attributes()[..], &call_attributes(), &[Intrinsic::Queue.into()]].concat();
 
-        // A large map is read in halves. So the groupings of callees come first, and then those of callers.
         let services = aggregate.count(Pipeline::filter([]), &Of::Span.attributes());
 
         // The queries of a caller with a mask may not use `parent.`.

@@ -28,12 +28,10 @@ const CHART_BYTES_MAX: usize = 4 << 10;
 /// The values of a group, one for each `by`.
 type Key<'a> = Vec<ColumnValue<'a>>;
 
-/// What a grouping adds to the totals. Each has a single function, so that very many groups fit into a pass.
+/// What a grouping adds to the totals.
 #[derive(Clone, Copy)]
 enum Addend {
-    Sketch,
-    TotalTime,
-    Max,
+    Durations,
     Errors,
     MissedTarget,
     Sum(usize),
@@ -81,17 +79,9 @@ impl GroupTable {
 
         let all = || self.request.grouped_spans();
         let sum_of = |attribute| Measures { sum: Some(attribute), ..Measures::COUNT };
-        let mut parts = vec![
-            (Addend::TotalTime, all(), sum_of(Intrinsic::Duration.into())),
-            (Addend::Sketch, all(), Measures { sketch: true, ..Measures::COUNT }),
-        ];
-        if self.request.has_measure("max") {
-            parts.push((
-                Addend::Max,
-                all(),
-                Measures { max: Some(Intrinsic::Duration.into()), ..Measures::COUNT },
-            ));
-        }
+        let max = self.request.has_measure("max").then(|| Intrinsic::Duration.into());
+        let durations = Measures { max, sketch: true, ..sum_of(Intrinsic::Duration.into()) };
+        let mut parts = vec![(Addend::Durations, all(), durations)];
         for (index, column) in self.request.columns.iter().enumerate() {
             parts.push((Addend::Sum(index), all(), sum_of(column.attributes[0].clone())));
         }
@@ -259,11 +249,7 @@ impl JoinedGroup<'_> {
 impl Addend {
     fn add(self, stats: &Stats, totals: &mut Totals) {
         match self {
-            Self::Sketch => totals.durations.add(stats),
-            Self::TotalTime => totals.durations.sum += stats.sum,
-            Self::Max => {
-                totals.durations.max = totals.durations.max.into_iter().chain(stats.max).reduce(f64::max)
-            }
+            Self::Durations => totals.durations.add(stats),
             Self::Errors => totals.errors = totals.errors.saturating_add(stats.count),
             Self::MissedTarget => totals.missed_target = totals.missed_target.saturating_add(stats.count),
             Self::Sum(index) => {

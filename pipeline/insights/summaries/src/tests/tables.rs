@@ -110,7 +110,6 @@ async fn more_groups_than_series_are_all_sorted_and_too_many_are_refused() {
     let path = format!("/api/tables/groups?q={BILLING}&by=root.customer.id&sort=p95&limit=2&format=csv");
     let config = |kib| Config { series_max: 10, group_bytes_max: ByteSize::kib(kib), ..Config::default() };
 
-    // In the smaller memory, each measure needs a pass of its own.
     for kib in [10_000, 600] {
         let (_, csv) = with_requests(config(kib), 1000, 5000).await.send(&path).await;
         assert_eq!(

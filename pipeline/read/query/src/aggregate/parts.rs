@@ -5,11 +5,11 @@
 use std::ops::Range;
 
 use vivace_traceql_evaluation::Grid;
+use vivace_traceql_results::table::Stats;
 use vivace_traceql_syntax::ast::Pipeline;
 
 use super::groups::Groups;
 use super::request::Aggregate;
-use super::stats::Stats;
 use crate::request::check_metrics_range;
 use crate::{Caller, Engine, QueryError, QueryResult, compute};
 
@@ -23,7 +23,7 @@ struct PassSize {
     parts: usize,
     /// Half of what the last pass with too many groups took.
     parts_max: usize,
-    /// The memory that the series of a pass should take.
+    /// The memory that the groups of a pass should take.
     bytes_target: usize,
 }
 
@@ -88,7 +88,7 @@ impl Engine {
                     pass_size.shrink(taken.len());
                     continue;
                 };
-                pass_size.adapt(taken.len(), groups.series_bytes);
+                pass_size.adapt(taken.len(), groups.memory.bytes());
                 remaining = later;
 
                 let fold = fold.clone();
@@ -160,9 +160,9 @@ impl PassSize {
         }
     }
 
-    /// A pass over `taken` parts has succeeded, and its series took this much memory.
-    fn adapt(&mut self, taken: usize, series_bytes: usize) {
-        let fitting = self.bytes_target.saturating_mul(taken) / series_bytes.max(1);
+    /// A pass over `taken` parts has succeeded, and its groups took this much memory.
+    fn adapt(&mut self, taken: usize, group_bytes: usize) {
+        let fitting = self.bytes_target.saturating_mul(taken) / group_bytes.max(1);
         self.parts = fitting.clamp(1, self.parts_max.min(taken * GROWTH));
     }
 

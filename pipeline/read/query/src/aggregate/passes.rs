@@ -1,11 +1,11 @@
 //! Translates an aggregate into the metrics queries that queriers and the remote source understand.
-//! Owns: the only place that prints an aggregate as TraceQL. Each measure is a pipeline; `+` joins them, because jobs
-//! return the series of each operand separately.
+//! Owns: the only place that prints an aggregate as TraceQL. Each measure is a pipeline, and `+` joins them. The remote
+//! source returns series for each, and queriers one table for all pipelines of a grouping.
 //! Guarantee: every pipeline has the caller's mask.
 
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{Extrapolation, SeriesKind};
+use vivace_proto::internal::{Extrapolation, GroupingShape, SeriesKind};
 use vivace_traceql_evaluation::{EXEMPLAR_PER_SERIES, Grid};
 use vivace_traceql_syntax::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
@@ -33,49 +33,28 @@ const ANY_TOP_N: usize = 10;
 pub(super) struct PassPlanner {
     pub(super) caller: Caller,
     pub(super) aggregate: Aggregate,
-    /// The indexes of the groupings that it plans.
-    pub(super) chosen: Vec<usize>,
-    /// Whether a pass fails if its rollups are too large for a job. Otherwise it scans.
-    pub(super) may_be_divided: bool,
     pub(super) series_max: usize,
     pub(super) extrapolation: Option<Extrapolation>,
 }
 
-/// One pass over the data.
-pub(super) struct Pass {
-    pub(super) query: SeriesQuery,
-    /// One for each pipeline of the query.
-    pub(super) columns: Vec<Column>,
-}
-
-/// What the series of a pipeline contribute to a grouping.
-#[derive(Clone)]
-pub(super) struct Column {
-    pub(super) grouping: usize,
-    pub(super) function: MetricsFunction,
-    /// Every function also counts, so the first pipeline of a grouping gives the count. For errors, its series have the
-    /// outcome as a further label.
-    pub(super) counts: bool,
-}
-
-/// A pipeline of a query, and what its series mean.
-#[derive(Clone)]
-struct Operand {
-    column: Column,
-    pipeline: MetricsExpr,
+/// The pipelines of one grouping.
+struct Operands {
+    pipelines: Vec<MetricsExpr>,
+    shape: GroupingShape,
 }
 
 impl PassPlanner {
-    /// Usually one pass. The length and the patterns of a query are limited, and each pipeline repeats the mask.
-    pub(super) fn passes(&self) -> Result<Vec<Pass>, QueryError> {
-        let groupings =
-            self.chosen.iter().map(|index| self.operands(*index)).collect::<Result<Vec<_>, _>>()?;
+    /// The query of each pass over the data. A pass may get fewer groupings than this: the length and the patterns of a
+    /// query are limited, and each pipeline repeats the mask.
+    pub(super) fn passes(&self, groupings_per_pass: usize) -> Result<Vec<SeriesQuery>, QueryError> {
+        let groupings = self.aggregate.groupings.iter().map(|grouping| self.operands(grouping));
+        let groupings = groupings.collect::<Result<Vec<_>, _>>()?;
 
         // The groupings of a pass are halved until its query is valid.
-        let mut groupings_per_pass = groupings.len().max(1);
+        let mut groupings_per_pass = groupings_per_pass.max(1);
         loop {
-            let passes: Result<Vec<Pass>, QueryError> =
-                groupings.chunks(groupings_per_pass).map(|operands| self.pass(operands.concat())).collect();
+            let passes: Result<Vec<SeriesQuery>, QueryError> =
+                groupings.chunks(groupings_per_pass).map(|groupings| self.pass(groupings)).collect();
 
             let can_halve = groupings_per_pass > 1 && groupings_per_pass * PASSES_MAX >= 2 * groupings.len();
             if passes.is_ok() || !can_halve {
@@ -85,41 +64,30 @@ impl PassPlanner {
         }
     }
 
-    /// A pass for each grouping. Only the series of one pass are in memory at a time.
-    pub(super) fn separate_passes(&self) -> Result<Vec<Pass>, QueryError> {
-        self.chosen.iter().map(|index| self.pass(self.operands(*index)?)).collect()
-    }
-
     /// `compare()` counts all values, and the hint `facets` makes it leave out those of the trace.
     pub(super) fn value_counts(&self, spans: &Pipeline) -> Result<SeriesQuery, QueryError> {
         let function =
             MetricsFunction::Compare { selection: FieldExpr::any([]), top_n: ANY_TOP_N, window: None };
         let body = MetricsExpr::Pipeline { spans: self.with_mask(spans.clone())?, function, by: Vec::new() };
 
-        self.query(body, vec![("facets".to_owned(), Literal::Bool(true))])
+        self.query(body, vec![("facets".to_owned(), Literal::Bool(true))], Vec::new())
     }
 
-    /// One operand for each function that the grouping needs.
-    fn operands(&self, index: usize) -> Result<Vec<Operand>, QueryError> {
-        let grouping = &self.aggregate.groupings[index];
+    /// One pipeline for each function that the grouping needs. The first also gives the count, and the errors.
+    fn operands(&self, grouping: &Grouping) -> Result<Operands, QueryError> {
         let functions = functions_for(&grouping.measures);
         let spans = self.visible_spans(grouping, &functions)?;
+        let shape = GroupingShape { pipelines: functions.len() as u32, labels: grouping.by.len() as u32 };
 
-        let mut operands = Vec::new();
-        for (position, function) in functions.into_iter().enumerate() {
-            let column = Column { grouping: index, function: function.clone(), counts: position == 0 };
-
+        let mut pipelines = Vec::new();
+        for function in functions {
             let mut by = grouping.by.clone();
-            if column.counts && grouping.measures.errors {
+            if pipelines.is_empty() && grouping.measures.errors {
                 by.push(self.aggregate.errors_by.into());
             }
-
-            operands.push(Operand {
-                column,
-                pipeline: MetricsExpr::Pipeline { spans: spans.clone(), function, by },
-            });
+            pipelines.push(MetricsExpr::Pipeline { spans: spans.clone(), function, by });
         }
-        Ok(operands)
+        Ok(Operands { pipelines, shape })
     }
 
     /// The spans of a grouping that the caller may see. Fails if it would return values of hidden ones.
@@ -162,21 +130,24 @@ impl PassPlanner {
         }
     }
 
-    fn pass(&self, operands: Vec<Operand>) -> Result<Pass, QueryError> {
-        let (columns, pipelines): (Vec<_>, Vec<_>) =
-            operands.into_iter().map(|operand| (operand.column, operand.pipeline)).unzip();
-
+    fn pass(&self, groupings: &[Operands]) -> Result<SeriesQuery, QueryError> {
+        let pipelines = groupings.iter().flat_map(|operands| operands.pipelines.iter().cloned());
         let plus = |left, right| MetricsExpr::Binary {
             op: BinaryOp::Add,
             left: Box::new(left),
             right: Box::new(right),
         };
-        let body = pipelines.into_iter().reduce(plus).expect("each grouping has a pipeline");
+        let body = pipelines.reduce(plus).expect("each grouping has a pipeline");
 
-        Ok(Pass { query: self.query(body, Vec::new())?, columns })
+        self.query(body, Vec::new(), groupings.iter().map(|operands| operands.shape).collect())
     }
 
-    fn query(&self, body: MetricsExpr, mut hints: Vec<(String, Literal)>) -> Result<SeriesQuery, QueryError> {
+    fn query(
+        &self,
+        body: MetricsExpr,
+        mut hints: Vec<(String, Literal)>,
+        groupings: Vec<GroupingShape>,
+    ) -> Result<SeriesQuery, QueryError> {
         if self.aggregate.estimate {
             hints.push(("sample".to_owned(), Literal::Bool(true)));
         }
@@ -186,13 +157,12 @@ impl PassPlanner {
         let restricted = Restricted { query: parse(&text)?, text };
 
         let grid = self.aggregate.grid.unwrap_or(ALL_TIMES);
-        let kind = self.series_kind(grid);
+        let kind = self.series_kind(grid, groupings);
         let exemplars_max = kind.exemplars_max;
 
         let time = self.aggregate.time();
         let range = UnixNanos(time.start)..UnixNanos(time.end);
         let mut search = SearchQuery::new(&self.caller, &restricted, Some(range), Kind::Series(kind))?;
-        search.may_be_divided = self.may_be_divided;
 
         if self.aggregate.accepts_calls {
             search.accept_calls();
@@ -212,7 +182,7 @@ impl PassPlanner {
         })
     }
 
-    fn series_kind(&self, grid: Grid) -> SeriesKind {
+    fn series_kind(&self, grid: Grid, groupings: Vec<GroupingShape>) -> SeriesKind {
         let has_exemplars = self.aggregate.groupings.iter().any(|grouping| grouping.measures.exemplar);
         let series_max = self.aggregate.job_groups_max.unwrap_or(job_series_max(self.series_max));
 
@@ -228,6 +198,7 @@ impl PassPlanner {
             sample: None,
             from_samples: false,
             extrapolation: self.extrapolation.clone(),
+            groupings,
         }
     }
 }

@@ -14,6 +14,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{CountsJob, FoundSeries, FoundTrace, ScanBlock, Search, SeriesKind};
 use vivace_traceql_evaluation::EXEMPLAR_PER_SERIES;
+use vivace_traceql_results::table::drop_rows_before;
 
 use super::{CacheKey, CachedAnswer};
 use crate::queriers::SearchJobAnswer;
@@ -158,7 +159,7 @@ impl BlockJob {
             }
 
             drop_before(found, earlier_intervals + first_kept, kept_since);
-            for interval in intervals_mut(found) {
+            for interval in found.intervals_mut() {
                 *interval -= earlier_intervals;
             }
         }
@@ -175,7 +176,7 @@ impl BlockJob {
         for result in &mut answer.outcome.results {
             let Found::Series(found) = result else { continue };
 
-            for interval in intervals_mut(found) {
+            for interval in found.intervals_mut() {
                 *interval = interval.saturating_add(self.interval_offset);
             }
         }
@@ -238,10 +239,9 @@ fn drop_before(found: &mut FoundSeries, first_kept: u32, kept_since: u64) {
 
         !series.intervals.is_empty()
     });
-}
-
-fn intervals_mut(found: &mut FoundSeries) -> impl Iterator<Item = &mut u32> {
-    found.series.iter_mut().flat_map(|series| &mut series.intervals)
+    for table in &mut found.tables {
+        drop_rows_before(table, first_kept);
+    }
 }
 
 /// The block's share of the query's exemplars, whose ids each cost a read. None if the query's own limit applies.

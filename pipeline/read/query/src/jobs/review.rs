@@ -146,12 +146,6 @@ impl<'a> PlanReview<'a> {
         Ok(())
     }
 
-    /// Ends the search, so that searches with fewer pipelines take its place.
-    pub(super) const fn divide(&mut self) -> QueryError {
-        self.is_given_up = true;
-        QueryError::RollupsTooLarge
-    }
-
     const fn give_up(&mut self) -> Result<(), QueryError> {
         self.is_given_up = true;
         Err(QueryError::GivenUp)

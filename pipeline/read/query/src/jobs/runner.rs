@@ -475,9 +475,6 @@ impl<'a> JobRunner<'a> {
         }
 
         match (&work, outcome.follow_up) {
-            (Work::Rollups(_), Some(FollowUp::TooLarge)) if self.query.may_be_divided => {
-                return Err(self.review.divide());
-            }
             (Work::Rollups(read), Some(follow_up)) => {
                 if !self.counts_answered(shard, read, follow_up)? {
                     outcome.results.clear();

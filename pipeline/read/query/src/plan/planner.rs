@@ -40,8 +40,6 @@ pub(crate) struct SearchQuery {
     pub(crate) lists_by_roles: bool,
     /// Whether queriers may skip row groups by its filter.
     pub(crate) may_skip: bool,
-    /// Whether it fails with [`QueryError::RollupsTooLarge`](crate::QueryError::RollupsTooLarge) in place of a scan.
-    pub(crate) may_be_divided: bool,
     pub(crate) suits: Suitability,
 }
 

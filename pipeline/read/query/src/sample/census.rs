@@ -177,7 +177,7 @@ impl Engine {
         let query = compute(move || histogram_query(population, spans_max)).await?;
 
         let grid = query.grid;
-        let read_cells = move |merger: &SeriesMerger| cells_of(merger, grid, &range);
+        let read_cells = move |merger: SeriesMerger| cells_of(&merger, grid, &range);
         unless_refused(self.merged_series(&query, Reports::none(), read_cells).await)
     }
 }

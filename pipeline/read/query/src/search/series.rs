@@ -107,7 +107,7 @@ impl Engine {
 
             let has_extrapolate_hint = query.query.extrapolates().is_some();
             let finish =
-                move |merger: &SeriesMerger| finished_series(merger, has_extrapolate_hint, is_masked);
+                move |merger: SeriesMerger| finished_series(&merger, has_extrapolate_hint, is_masked);
             let mut answer = SeriesSearch::new(self, &query, without_hint, reports)?.finish(finish).await?;
 
             answer.warnings.truncated = answer.value.truncated.then(|| TOO_MANY_SERIES.to_owned());
@@ -125,7 +125,7 @@ impl Engine {
         &self,
         query: &SeriesQuery,
         reports: Reports<TimeSeries>,
-        finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
+        finish: impl FnOnce(SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<QueryResult<T>, QueryError> {
         // Counts answer any range of the map and of error groups, but not for these callers.
         let caller = &query.search.caller;
@@ -184,12 +184,12 @@ impl<'a> SeriesSearch<'a> {
     /// Runs it, and makes the result of its merged counts off the async threads.
     async fn finish<T: Send + 'static>(
         self,
-        finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
+        finish: impl FnOnce(SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<QueryResult<T>, QueryError> {
         let QueryResult { value: merged, warnings, totals, .. } = self.run().await?;
 
         compute(move || {
-            let value = finish(&merged.merger)?;
+            let value = finish(merged.merger)?;
             Ok(QueryResult { value, warnings, totals, memory: merged.memory.into() })
         })
         .await
@@ -399,7 +399,14 @@ impl<'a> SeriesSearch<'a> {
     }
 
     fn empty_merger(&self) -> SeriesMerger {
-        SeriesMerger::new(self.body, self.query.grid, self.options).with_days(self.query.search.days.as_ref())
+        let SearchQuery { search, days, .. } = &self.query.search;
+        let groupings = match &search.kind {
+            Some(Kind::Series(kind)) => kind.groupings.as_slice(),
+            _ => &[],
+        };
+        SeriesMerger::new(self.body, self.query.grid, self.options)
+            .with_days(days.as_ref())
+            .with_groupings(groupings)
     }
 }
 

@@ -2,6 +2,7 @@
 //! Owns: the selectors and columns that the query needs, and whether it needs full traces.
 //! Does not own: the time range of a search, and which rows it can skip (`plan`).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_model::scan::Projection;
@@ -28,7 +29,7 @@ use crate::select::Selector;
 use crate::{EvalError, TraceOrder, VisibleSpans};
 
 /// A query that is compiled for one kind of output.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct CompiledQuery {
     pub(super) kind: PlanKind,
     /// One for each metrics pipeline; one in other searches; none if traces are selected by id.
@@ -43,7 +44,7 @@ pub struct CompiledQuery {
     pub(super) hints: Hints,
     rollup_needs: Option<RollupNeeds>,
     pub(super) sampling_unit: Option<SamplingUnit>,
-    pub(super) derived: DerivedFields,
+    pub(super) derived: Arc<DerivedFields>,
 }
 
 impl CompiledQuery {
@@ -67,7 +68,7 @@ impl CompiledQuery {
             Kind::Summaries(_) => {}
             // Whoever gets the spans evaluates the query.
             Kind::Spans(_) => drop(derived_fields::of(query, output, &mut compiled.output_columns)?),
-            _ => compiled.derived = derived_fields::of(query, output, &mut compiled.filter_columns)?,
+            _ => compiled.derived = derived_fields::of(query, output, &mut compiled.filter_columns)?.into(),
         }
 
         // A mask may have patterns, too.
@@ -168,7 +169,7 @@ impl CompiledQuery {
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
-            derived: DerivedFields::default(),
+            derived: Arc::default(),
         })
     }
 
@@ -221,6 +222,7 @@ impl CompiledQuery {
         let grid = Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals };
         let kind = PlanKind::Series {
             pipelines: found.iter().map(|(_, function, by)| ((*function).clone(), by.to_vec())).collect(),
+            groupings: groupings(kind, found.len())?,
             grid,
             exemplars_max: kind.exemplars_max as usize,
             series_max: kind.series_max as usize,
@@ -243,7 +245,7 @@ impl CompiledQuery {
             hints: hints(query),
             rollup_needs,
             sampling_unit,
-            derived: DerivedFields::default(),
+            derived: Arc::default(),
         })
     }
 
@@ -350,7 +352,7 @@ impl CompiledQuery {
             hints: hints(query),
             rollup_needs: None,
             sampling_unit: None,
-            derived: DerivedFields::default(),
+            derived: Arc::default(),
         })
     }
 
@@ -378,7 +380,7 @@ impl CompiledQuery {
             hints: Hints::default(),
             rollup_needs: None,
             sampling_unit: None,
-            derived: DerivedFields::default(),
+            derived: Arc::default(),
         }
     }
 }
@@ -435,6 +437,22 @@ fn columns_of(
         needs_full_trace |= full_trace::node_needs(&eval::filter(selection)?);
     }
     Ok(needs_full_trace)
+}
+
+/// The pipelines of each grouping of an aggregate.
+fn groupings(kind: &SeriesKind, pipelines: usize) -> Result<Vec<Range<usize>>, EvalError> {
+    let mut groupings = Vec::new();
+    let mut start = 0;
+    for shape in &kind.groupings {
+        let end = start + shape.pipelines as usize;
+        groupings.push(start..end);
+        start = end;
+    }
+
+    if groupings.iter().any(Range::is_empty) || (!groupings.is_empty() && start != pipelines) {
+        return Err(EvalError::Query("the groupings do not divide the pipelines of the query".into()));
+    }
+    Ok(groupings)
 }
 
 /// None if all spans are read.

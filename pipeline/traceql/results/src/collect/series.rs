@@ -9,6 +9,7 @@ pub(crate) mod compare;
 mod counter;
 pub(crate) mod dictionary;
 pub(crate) mod exemplars;
+mod grouping;
 pub(crate) mod interval_table;
 pub(crate) mod measure;
 mod measured_values;
@@ -16,12 +17,15 @@ mod moments;
 mod overflow_list;
 pub(crate) mod series_ids;
 mod sketch_table;
+mod tally;
 mod weights;
 
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch};
@@ -31,8 +35,9 @@ use vivace_traceql_evaluation::{EvalError, Grid, LabelKey, SamplingUnit, Selecto
 use vivace_traceql_syntax::ast::{Attribute, MetricsFunction};
 
 use self::compare::CompareCollector;
-use self::counter::{Counter, Labels};
+use self::counter::Counter;
 use self::exemplars::RankedExemplar;
+use self::grouping::Grouping;
 use self::weights::Weigher;
 use super::Batch;
 use crate::trace_weights::TraceWeights;
@@ -49,7 +54,8 @@ const CHUNK_ROWS: usize = 4096;
 /// Collects the series of all metrics pipelines of a query.
 #[derive(Debug)]
 pub(crate) struct SeriesCollector {
-    pipelines: Vec<PipelineCollector>,
+    /// With the numbers of their pipelines. The first pipeline of a grouping stands for the others.
+    pipelines: Vec<(usize, PipelineCollector)>,
     /// The selector of each pipeline.
     selectors: Arc<[Selector]>,
     weigher: Weigher,
@@ -63,30 +69,37 @@ enum PipelineCollector {
 }
 
 impl SeriesCollector {
-    /// A `series_max` of 0 means [`SERIES_MAX`].
+    /// A `series_max` of 0 means [`SERIES_MAX`]. Only an aggregate has `groupings`.
     pub(crate) fn new(
         pipelines: &[(MetricsFunction, Vec<Attribute>)],
+        groupings: &[Range<usize>],
         grid: Grid,
         exemplars_max: usize,
         series_max: usize,
     ) -> Self {
-        let series_max = series_limit(series_max);
-        let pipelines = pipelines.iter().map(|(function, by)| match function {
+        let counter = |function: &MetricsFunction, by: &[Attribute]| {
+            Counter::new(function, by, grid, exemplars_max, series_limit(series_max))
+        };
+        let of_pipeline = |(function, by): &(MetricsFunction, Vec<Attribute>)| match function {
             MetricsFunction::Compare { selection, window, .. } => {
                 let compare = CompareCollector::new(selection.clone(), *window, grid, exemplars_max);
                 PipelineCollector::Compared(Box::new(compare))
             }
-            function => {
-                let counter = Counter::new(function, by, grid, exemplars_max, series_max);
-                PipelineCollector::Counted(Box::new(counter))
-            }
-        });
-        Self {
-            pipelines: pipelines.collect(),
-            selectors: Arc::default(),
-            weigher: Weigher::default(),
-            packs_sketches: false,
-        }
+            function => PipelineCollector::Counted(Box::new(counter(function, by))),
+        };
+        let of_grouping = |(number, own): (usize, &Range<usize>)| {
+            let grouping = Grouping::new(number, &pipelines[own.clone()], grid.intervals);
+            let (_, by) = &pipelines[own.start];
+            let counter = counter(&grouping.counted, by).with_grouping(grouping);
+            (own.start, PipelineCollector::Counted(Box::new(counter)))
+        };
+
+        let pipelines = if groupings.is_empty() {
+            pipelines.iter().map(of_pipeline).enumerate().collect()
+        } else {
+            groupings.iter().enumerate().map(of_grouping).collect()
+        };
+        Self { pipelines, selectors: Arc::default(), weigher: Weigher::default(), packs_sketches: false }
     }
 
     /// Uses only those events, links and measured elements of lists that met the conditions of the selectors.
@@ -97,7 +110,7 @@ impl SeriesCollector {
 
     /// Whether comparisons count only what facets need: see [`vivace_traceql_evaluation::Hints::facets`].
     pub(crate) fn for_facets(mut self, facets: bool) -> Self {
-        for pipeline in &mut self.pipelines {
+        for (_, pipeline) in &mut self.pipelines {
             if let PipelineCollector::Compared(compare) = pipeline {
                 compare.facets = facets;
             }
@@ -116,7 +129,7 @@ impl SeriesCollector {
     pub(crate) fn weigh_traces(&mut self, weights: Arc<TraceWeights>) {
         self.weigher.traces = Some(weights);
 
-        for pipeline in &mut self.pipelines {
+        for (_, pipeline) in &mut self.pipelines {
             match pipeline {
                 PipelineCollector::Counted(counter) => counter.note_moments(),
                 PipelineCollector::Compared(compare) => compare.reads_sample = true,
@@ -126,7 +139,7 @@ impl SeriesCollector {
 
     /// Whether batches in which many traces match give no exemplars.
     pub(crate) fn with_rare_exemplars_only(mut self, rare_only: bool) -> Self {
-        for pipeline in &mut self.pipelines {
+        for (_, pipeline) in &mut self.pipelines {
             if let PipelineCollector::Counted(counter) = pipeline {
                 counter.exemplars.rare_only = rare_only;
             }
@@ -136,7 +149,7 @@ impl SeriesCollector {
 
     /// Whether quantiles are collected as sketches.
     pub(crate) fn with_sketches(mut self, sketches: bool) -> Self {
-        for pipeline in &mut self.pipelines {
+        for (_, pipeline) in &mut self.pipelines {
             if let (PipelineCollector::Counted(counter), true) = (pipeline, sketches) {
                 counter.sketch_quantiles();
             }
@@ -152,41 +165,25 @@ impl SeriesCollector {
 
     /// Counts the selected rows of each pipeline.
     pub(crate) fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
-        let selections = batch.selections();
-        if selections.len() != self.pipelines.len() {
-            return Err(EvalError::Batch("selections or rows do not belong to this batch".into()));
-        }
-
+        let selections: Vec<_> = batch.selections().collect();
         let weights = self.weigher.weigh(batch)?;
         let weights = weights.as_ref();
 
-        let mut leader: Option<&Counter> = None;
-        let mut noted = Vec::new();
-        for (number, (pipeline, rows)) in self.pipelines.iter_mut().zip(selections).enumerate() {
+        for (number, pipeline) in &mut self.pipelines {
+            let Some(rows) = selections.get(*number) else {
+                return Err(EvalError::Batch("selections or rows do not belong to this batch".into()));
+            };
             let rows = match weights {
-                Some(weights) => weights.counted(rows),
-                None => rows,
+                Some(weights) => weights.counted(Cow::Borrowed(rows)),
+                None => Cow::Borrowed(&**rows),
             };
 
-            let repeats = |number: usize| self.selectors.get(number).is_some_and(|selector| selector.repeats);
-            leader = leader.filter(|_| repeats(number));
-            match (pipeline, self.selectors.get(number)) {
+            match (pipeline, self.selectors.get(*number)) {
                 (PipelineCollector::Counted(counter), Some(selector)) => {
                     let matching = batch.matching(selector, counter.attributes())?;
-                    if let Some(leader) = leader.filter(|leader| counter.follows(leader)) {
-                        counter.add(&matching, &rows, weights, Labels::Following(leader, &noted))
-                    } else if repeats(number + 1) {
-                        noted.resize(batch.rows(), 0);
-                        let added = counter.add(&matching, &rows, weights, Labels::Leading(&mut noted));
-                        leader = Some(counter);
-                        added
-                    } else {
-                        counter.add(&matching, &rows, weights, Labels::Own)
-                    }
+                    counter.add(&matching, &rows, weights)
                 }
-                (PipelineCollector::Counted(counter), None) => {
-                    counter.add(batch, &rows, weights, Labels::Own)
-                }
+                (PipelineCollector::Counted(counter), None) => counter.add(batch, &rows, weights),
                 (PipelineCollector::Compared(compare), _) => compare.add(batch, &rows, weights),
             }?;
         }
@@ -195,7 +192,7 @@ impl SeriesCollector {
 
     /// The exemplars that lack their ids, each with its row.
     fn without_ids(&mut self) -> impl Iterator<Item = (u32, &mut RankedExemplar)> {
-        let all = self.pipelines.iter_mut().flat_map(|pipeline| match pipeline {
+        let all = self.pipelines.iter_mut().flat_map(|(_, pipeline)| match pipeline {
             PipelineCollector::Counted(counter) => counter.exemplars.iter_mut(),
             PipelineCollector::Compared(compare) => compare.exemplars.iter_mut(),
         });
@@ -238,7 +235,7 @@ impl SeriesCollector {
 
     /// Estimated bytes of memory; `usize::MAX` if something was left out for lack of memory.
     pub(crate) fn bytes(&self) -> usize {
-        let bytes = self.pipelines.iter().map(|pipeline| match pipeline {
+        let bytes = self.pipelines.iter().map(|(_, pipeline)| match pipeline {
             PipelineCollector::Counted(counter) => counter.bytes(),
             PipelineCollector::Compared(compare) => compare.bytes(),
         });
@@ -248,7 +245,8 @@ impl SeriesCollector {
     /// All partial series.
     pub(crate) fn finish(self) -> FoundSeries {
         let mut found = FoundSeries::default();
-        for (number, pipeline) in (0..).zip(self.pipelines) {
+        for (number, pipeline) in self.pipelines {
+            let number = number as u32;
             match pipeline {
                 PipelineCollector::Counted(counter) => {
                     counter.finish(number, self.packs_sketches, &mut found)
@@ -257,9 +255,7 @@ impl SeriesCollector {
             }
         }
 
-        for series in &mut found.series {
-            series.set_weighting(self.weigher.weighting());
-        }
+        found.set_weighting(self.weigher.weighting());
         found
     }
 }

@@ -1,23 +1,24 @@
 //! Adds up the partial series of one metrics pipeline.
 
-use std::f64::consts::FRAC_1_SQRT_2;
 use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::hash_table::Entry;
 use hashbrown::{HashSet, HashTable};
 use vivace_model::Weight;
-use vivace_proto::internal::{Exemplar, Label, PartialSeries};
+use vivace_proto::internal::{Exemplar, GroupingShape, Label, PartialSeries};
 use vivace_traceql_evaluation::{EvalError, Grid, LabelKey};
-use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, MetricsFunction, Target};
+use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Intrinsic, MetricsFunction, Pipeline, Target};
 
 use super::estimator::{Estimator, Item};
+use super::group_table::GroupTable;
 use super::margin::{Margin, Support};
 use super::omissions::Omissions;
 use super::sketches::Sketches;
 use super::steps::Steps;
 use super::unseen::Unseen;
 use super::{Labels, Line, rare_spans, split_bucket};
+use crate::collect::series::buckets;
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
@@ -30,6 +31,8 @@ const SERIES_OVERHEAD: usize = 80;
 #[derive(Debug)]
 pub(super) struct MergedPipeline {
     pub(super) function: MetricsFunction,
+    /// The condition that all its spans meet, if they are selected by a filter alone.
+    pub(super) filter: Option<FieldExpr>,
     /// Whether there are no labels, so only one series.
     pub(super) single: bool,
     pub(super) grid: Grid,
@@ -46,6 +49,8 @@ pub(super) struct MergedPipeline {
     /// Whether each of the first intervals of an estimate is exact all the same.
     exact_intervals: Vec<bool>,
     pub(super) partials: Vec<Partial>,
+    /// For the first pipeline of an aggregate's grouping: the groups, in place of partial series.
+    pub(super) table: Option<GroupTable>,
     exemplars: Exemplars,
     /// Indexes of the partial series, each with the hash of its labels, so that growing reads no labels.
     numbers: HashTable<(u64, u32)>,
@@ -64,13 +69,20 @@ pub(super) struct Partial {
 }
 
 impl MergedPipeline {
-    pub(super) fn new(function: MetricsFunction, single: bool, grid: Grid, options: &FinishOptions) -> Self {
+    pub(super) fn new(
+        spans: &Pipeline,
+        function: MetricsFunction,
+        single: bool,
+        grid: Grid,
+        options: &FinishOptions,
+    ) -> Self {
         let exemplars = Exemplars::new(grid.intervals, options.exemplars_max);
         let sketched = options.sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
         let (partials, numbers, hasher, names) = Default::default();
         let mut merged = Self {
             function,
+            filter: spans.as_filter().cloned(),
             single,
             grid,
             days: None,
@@ -80,6 +92,7 @@ impl MergedPipeline {
             estimator: None,
             exact_intervals: Vec::new(),
             partials,
+            table: None,
             exemplars,
             numbers,
             hasher,
@@ -93,9 +106,20 @@ impl MergedPipeline {
         merged
     }
 
+    /// Makes it stand for a grouping with these further pipelines.
+    pub(super) fn into_grouping(self, shape: GroupingShape, further: &[Self]) -> Self {
+        Self {
+            table: Some(GroupTable::new(shape, self.grid.intervals, self.exemplars.clone())),
+            sketched: self.sketched || further.iter().any(|merged| merged.sketched),
+            partials: Vec::new(),
+            ..self
+        }
+    }
+
     /// Estimated bytes of memory.
-    pub(super) const fn bytes(&self) -> usize {
-        self.bytes + self.exemplars.bytes() + self.partials.capacity() * size_of::<Partial>()
+    pub(super) fn bytes(&self) -> usize {
+        let series = self.bytes + self.exemplars.bytes() + self.partials.capacity() * size_of::<Partial>();
+        series + self.table.as_ref().map_or(0, GroupTable::bytes)
     }
 
     pub(super) fn add(&mut self, mut series: PartialSeries) -> Result<(), EvalError> {
@@ -143,7 +167,7 @@ impl MergedPipeline {
         if series.values.is_empty() && series.sketches.is_empty() {
             let edge;
             (labels, edge) = split_bucket(&labels);
-            series.values = vec![edge * FRAC_1_SQRT_2; series.intervals.len()];
+            series.values = vec![buckets::middle(edge); series.intervals.len()];
             self.approximate = true;
         }
         let number = self.number(labels)?;
@@ -219,8 +243,9 @@ impl MergedPipeline {
         samples
     }
 
-    /// Makes its series estimates from a sample of one trace in so many. All its spans meet the filter.
-    pub(super) fn estimate(&mut self, one_in: u64, filter: Option<&FieldExpr>, omissions: &Omissions) {
+    /// Makes its series estimates from a sample of one trace in so many.
+    pub(super) fn estimate(&mut self, one_in: u64, omissions: &Omissions) {
+        let filter = self.filter.as_ref();
         let unseen = Unseen {
             large: omissions.matching(&omissions.large, filter),
             oversized: omissions.matching(&omissions.oversized, filter),
@@ -278,6 +303,12 @@ impl MergedPipeline {
         items.collect()
     }
 
+    /// The items of each series, or of each group.
+    pub(super) fn items_by_series(&self) -> impl Iterator<Item = Vec<Item>> {
+        let of_groups = self.table.iter().flat_map(|table| table.items(self.unit));
+        self.partials.iter().map(|partial| self.items(partial)).chain(of_groups)
+    }
+
     /// The margins that `estimate` finds for the sum of some series; none if they are exact.
     pub(super) fn margins(
         &self,
@@ -311,10 +342,5 @@ impl Partial {
         let in_sketches =
             self.sketches.iter().flat_map(|sketches| sketches.iter()).map(|(_, count, _)| count);
         in_sketches.fold(self.steps.total(), u64::saturating_add)
-    }
-
-    /// The variance of that count, in spans.
-    pub(super) fn variance(&self) -> f64 {
-        self.steps.count_variance() + self.sketches.as_deref().map_or(0.0, Sketches::count_variance)
     }
 }

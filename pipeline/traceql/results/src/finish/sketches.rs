@@ -106,11 +106,6 @@ impl Sketches {
         self.sampled().into_iter().flat_map(Steps::moments).chain(std::iter::repeat(Moments::default()))
     }
 
-    /// The variance of the count of all cells.
-    pub(super) fn count_variance(&self) -> f64 {
-        self.sampled().map_or(0.0, Steps::count_variance)
-    }
-
     const fn sampled(&self) -> Option<&Steps<Cell>> {
         match self {
             Self::Sampled(steps) => Some(steps),

@@ -31,11 +31,6 @@ impl<K: Copy + Default + Ord> Steps<K> {
             + self.moments.capacity() * size_of::<Moments>()
     }
 
-    /// The variance of the count of all steps.
-    pub(super) fn count_variance(&self) -> f64 {
-        self.moments.iter().map(|moments| moments.count_variance).sum()
-    }
-
     /// Adds counts and values of ascending intervals. `values` is ignored if spans are only counted.
     fn add(&mut self, intervals: &[K], counts: &[u64], values: &[f64], fold: Fold) {
         let new = self.make_room(intervals, fold);

@@ -7,6 +7,7 @@ use prost::encoding::{decode_varint, encode_varint};
 
 use super::{Durations, Rollup};
 use crate::PackedSketch;
+use crate::collect::series::buckets;
 use crate::sketch::DROPPED_BITS;
 
 /// The values of a sketch from one power of two to the next.
@@ -99,6 +100,13 @@ impl Bins {
         PackedSketch::of(self.take().map(|(bin, count)| (rounded(bin), count)))
     }
 
+    /// The same with one value for each power of two.
+    pub(super) fn take_coarse(&mut self) -> PackedSketch {
+        PackedSketch::of(
+            self.take().map(|(bin, count)| (buckets::middle(buckets::upper_edge(bucket(bin))), count)),
+        )
+    }
+
     /// As [`Self::drain_into`], for the sketch of a cell with these bounds. The bins have all its durations, or none.
     pub(super) fn drain_cell_into(&mut self, durations: &Durations, sketches: &mut Vec<u8>) -> Range<u32> {
         let bounds = [durations.min, durations.max].map(bin_of_duration);
@@ -169,7 +177,6 @@ pub(super) const fn bucket(bin: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collect::series::buckets;
     use crate::sketch;
 
     #[test]

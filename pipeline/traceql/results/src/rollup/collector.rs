@@ -1,7 +1,7 @@
 //! Answers a metrics query, or a lookup of an attribute's values, from rollups.
 //! Does not own: which periods are counted, and which are left to a scan (vivace-rollups).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -22,8 +22,9 @@ pub struct RollupCollector {
     plan: Arc<ScanPlan>,
     filter: TupleFilter,
     cuts: Cuts,
-    /// A lookup of values has one, which counts spans by the attribute.
-    pipelines: Vec<PipelineSums>,
+    /// By their numbers. The first pipeline of a grouping stands for the others. A lookup of values has one, which
+    /// counts spans by the attribute.
+    pipelines: BTreeMap<usize, PipelineSums>,
     extrapolates: bool,
     groups: GroupLimit,
 }
@@ -56,10 +57,9 @@ impl RollupCollector {
         &self.cuts
     }
 
-    /// What a pipeline reads of a cell.
-    #[must_use]
-    pub fn detail(&self, pipeline: usize) -> Detail {
-        self.pipelines[pipeline].detail()
+    /// The pipelines that need rollups, each with what it reads of a cell.
+    pub fn details(&self) -> impl Iterator<Item = (usize, Detail)> {
+        self.pipelines.iter().map(|(pipeline, sums)| (*pipeline, sums.detail()))
     }
 
     /// False only if a pipeline selects no span that has these values.
@@ -99,7 +99,8 @@ impl RollupCollector {
         }
 
         for (pipeline, selected) in pipelines.iter().zip(&matches.by_pipeline) {
-            self.pipelines[*pipeline].add(rollup, &matches.groups, selected, &intervals)?;
+            let sums = self.pipelines.get_mut(pipeline).expect("the pipeline needs rollups");
+            sums.add(rollup, &matches.groups, selected, &intervals)?;
         }
         self.groups.check(self.bytes())?;
         Ok(Vec::new())
@@ -113,7 +114,7 @@ impl RollupCollector {
     /// Estimated bytes of the results.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.pipelines.iter().map(PipelineSums::bytes).sum()
+        self.pipelines.values().map(PipelineSums::bytes).sum()
     }
 
     /// The series, or the first values of the spans that started in the range.
@@ -128,23 +129,21 @@ impl RollupCollector {
     fn into_series(self) -> FoundSeries {
         let weighting = match self.extrapolates {
             false => Weighting::Stored,
-            true if self.pipelines.iter().any(PipelineSums::has_sampled_spans) => Weighting::Sampled,
+            true if self.pipelines.values().any(PipelineSums::has_sampled_spans) => Weighting::Sampled,
             true => Weighting::Unsampled,
         };
 
-        let mut all_series = Vec::new();
-        for (number, pipeline) in (0..).zip(self.pipelines) {
-            all_series.extend(pipeline.finish(number));
+        let mut found = FoundSeries::default();
+        for (pipeline, sums) in self.pipelines {
+            sums.finish(pipeline, &mut found);
         }
-        for series in &mut all_series {
-            series.set_weighting(weighting);
-        }
-        FoundSeries { series: all_series, ..FoundSeries::default() }
+        found.set_weighting(weighting);
+        found
     }
 
     fn into_values(self, values_max: usize) -> FoundTags {
         let mut tags = TagSets::new(0, values_max);
-        for value in self.pipelines.into_iter().flat_map(PipelineSums::into_label_values) {
+        for value in self.pipelines.into_values().flat_map(PipelineSums::into_label_values) {
             tags.insert_value(value);
         }
         tags.into_found()

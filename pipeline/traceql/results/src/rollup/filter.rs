@@ -157,10 +157,12 @@ impl TupleFilter {
         let spans = Spans::without_traces(&no_batch).with_given(&given).metered(&meter);
 
         let mut by_pipeline: Vec<Vec<bool>> = Vec::new();
-        for &pipeline in pipelines {
+        let selectors = self.plan.selectors();
+        for (position, &pipeline) in pipelines.iter().enumerate() {
             meter.check()?;
-            let selector = &self.plan.selectors()[pipeline];
-            let repeats = selector.repeats && pipelines.contains(&(pipeline - 1));
+            let selector = &selectors[pipeline];
+            let repeats = position > 0
+                && selectors[pipelines[position - 1] + 1..=pipeline].iter().all(|later| later.repeats);
             if let Some(previous) = by_pipeline.last().filter(|_| repeats) {
                 by_pipeline.push(previous.clone());
                 continue;

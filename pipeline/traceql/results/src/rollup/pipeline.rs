@@ -1,30 +1,24 @@
-//! Adds up the cells that one metrics pipeline selects, into the partial series that a scan would return.
+//! Adds up the cells that one metrics pipeline or one grouping selects, into what a scan would return.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use ahash::RandomState;
-use hashbrown::HashMap;
 use vivace_model::Weight;
-use vivace_proto::internal::{Exemplar, PartialSeries};
+use vivace_proto::internal::{Exemplar, FoundSeries, FoundTable, Label, PartialSeries};
 use vivace_traceql_evaluation::{EvalError, LabelKey, Lists, PlanKind};
 use vivace_traceql_syntax::ast::{Attribute, Intrinsic, MetricsFunction, Target};
 
-use super::bins::{self, Bins};
-use super::sketch_sum::SketchSum;
+use super::bins::Bins;
+use super::output::{Measures, Output, SeriesSums, Step};
 use super::tuples::{Groups, Tuples};
 use super::{Cuts, Detail, Rollup, TupleExemplar, TupleValue};
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
-use crate::collect::series::measure::Measure;
-use crate::collect::series::{BUCKET, buckets, label, series_limit};
+use crate::collect::series::{buckets, label, series_limit};
+use crate::table::found::TableWriter;
+use crate::table::keys::Keys;
 
-/// A byte of an encoded sketch takes about this many in a partial series.
-const SKETCH_GROWTH: usize = 12;
-/// The buckets of a step take no more than a sketch of this size.
-const BUCKETS_BYTES_MAX: usize = 64;
-
-/// The series of one pipeline.
+/// The series of one pipeline, or the groups of one grouping.
 #[derive(Debug)]
 pub(super) struct PipelineSums {
     /// The labels, with their positions in a tuple.
@@ -37,40 +31,23 @@ pub(super) struct PipelineSums {
     /// Whether a span counts for its weight, in millionths.
     extrapolates: bool,
     has_sampled_spans: bool,
-    /// The index in `series` for the values of the labels.
-    numbers: HashMap<Vec<LabelKey>, u32, RandomState>,
-    series: Vec<SeriesSums>,
+    /// Numbers the series.
+    keys: Keys,
+    /// For each series: its steps, by interval, ascending.
+    series: Vec<Vec<Step>>,
     series_max: usize,
     exemplars: Exemplars,
     bins: Bins,
     bytes: usize,
 }
 
-/// What is kept of each interval beside the count.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Output {
-    Folded(Fold),
-    /// A packed sketch for each step.
-    Sketches,
-    /// Sketches, too. They become a series for each bucket.
-    Buckets,
-}
-
-#[derive(Debug)]
-struct SeriesSums {
-    /// So far it has only its labels.
-    series: PartialSeries,
-    /// By interval, ascending.
-    steps: Vec<Step>,
-}
-
-/// An interval of a series.
-#[derive(Debug)]
-struct Step {
-    interval: u32,
-    count: u64,
-    value: f64,
-    sketch: SketchSum,
+/// The codes that the values of one rollup have in the keys, as far as they were needed.
+struct Codes {
+    /// For each label: by the code of the rollup.
+    known: Vec<Vec<Option<u32>>>,
+    /// Buffers.
+    key: Vec<u32>,
+    labels: Vec<LabelKey>,
 }
 
 /// The interval of each period that counts.
@@ -100,26 +77,53 @@ impl Intervals {
 }
 
 impl PipelineSums {
-    /// One for each pipeline of a search. None if it is of another kind, or if a label is no dimension.
-    pub(super) fn of_search(kind: &PlanKind, dimensions: &[Attribute]) -> Option<Vec<Self>> {
+    /// One for each pipeline of a search, or for the first of each grouping, by the number of the pipeline. None if the
+    /// search is of another kind, or if a label is no dimension.
+    pub(super) fn of_search(kind: &PlanKind, dimensions: &[Attribute]) -> Option<BTreeMap<usize, Self>> {
         match kind {
-            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches, ratios, .. } => {
-                let of_pipeline = |(function, by): &(MetricsFunction, Vec<Attribute>)| {
-                    let measured = function.attribute().map(|attribute| &attribute.target);
-                    Some(Self {
-                        output: Output::of(function, *sketches),
-                        sums_self_times: measured == Some(&Target::Intrinsic(Intrinsic::SelfTime)),
+            PlanKind::Series {
+                pipelines,
+                groupings,
+                grid,
+                exemplars_max,
+                series_max,
+                sketches,
+                ratios,
+                ..
+            } => {
+                let of_pipelines = |own: Range<usize>, output: Output| {
+                    let (_, by) = &pipelines[own.start];
+                    let sums = Self {
+                        output,
+                        sums_self_times: pipelines[own.clone()]
+                            .iter()
+                            .any(|(function, _)| is_of_self_times(function)),
                         extrapolates: ratios.is_some(),
                         series_max: series_limit(*series_max),
                         exemplars: Exemplars::new(grid.intervals, *exemplars_max),
                         ..Self::counting_by(by, dimensions)?
-                    })
+                    };
+                    Some((own.start, sums))
                 };
-                pipelines.iter().map(of_pipeline).collect()
+
+                if groupings.is_empty() {
+                    let outputs = pipelines.iter().map(|(function, _)| Output::of(function, *sketches));
+                    return outputs
+                        .enumerate()
+                        .map(|(number, output)| of_pipelines(number..number + 1, output))
+                        .collect();
+                }
+                let of_grouping = |(number, own): (usize, &Range<usize>)| {
+                    of_pipelines(
+                        own.clone(),
+                        Output::Table(number, Measures::of(&pipelines[own.clone()], *sketches)),
+                    )
+                };
+                groupings.iter().enumerate().map(of_grouping).collect()
             }
             PlanKind::TagValues { attribute, .. } => {
                 let by_value = Self::counting_by(std::slice::from_ref(attribute), dimensions)?;
-                Some(vec![Self { lists: Lists::Elements, ..by_value }])
+                Some(BTreeMap::from([(0, Self { lists: Lists::Elements, ..by_value })]))
             }
             _ => None,
         }
@@ -135,7 +139,7 @@ impl PipelineSums {
             sums_self_times: false,
             extrapolates: false,
             has_sampled_spans: false,
-            numbers: HashMap::default(),
+            keys: Keys::default(),
             series: Vec::new(),
             series_max: usize::MAX,
             exemplars: Exemplars::new(1, 0),
@@ -146,9 +150,12 @@ impl PipelineSums {
 
     pub(super) const fn detail(&self) -> Detail {
         match self.output {
-            Output::Folded(Fold::Count) => Detail::Counts,
-            Output::Folded(_) => Detail::Durations,
-            Output::Sketches | Output::Buckets => Detail::Sketches,
+            Output::Sketches | Output::Buckets | Output::Table(_, Measures { sketch: true, .. }) => {
+                Detail::Sketches
+            }
+            Output::Folded(Fold::Count)
+            | Output::Table(_, Measures { sum: false, min: false, max: false, .. }) => Detail::Counts,
+            Output::Folded(_) | Output::Table(..) => Detail::Durations,
         }
     }
 
@@ -160,7 +167,7 @@ impl PipelineSums {
         selected: &[u32],
         intervals: &Intervals,
     ) -> Result<(), EvalError> {
-        if self.output != Output::Folded(Fold::Count) && rollup.durations.len() != rollup.cells.len() {
+        if self.detail() > Detail::Counts && rollup.durations.len() != rollup.cells.len() {
             return Err(EvalError::Batch("a rollup lacks its durations".into()));
         }
 
@@ -184,7 +191,9 @@ impl PipelineSums {
                 .then(|| labels.of_tuple[tuple as usize] as usize)
         };
 
-        let mut label_values = Vec::new();
+        let known =
+            self.by.iter().map(|(_, position)| vec![None; tuples.columns()[*position].values().len()]);
+        let mut codes = Codes { known: known.collect(), key: Vec::new(), labels: Vec::new() };
         // The cells of a tuple follow each other, and often count in the same step.
         let mut step = 0;
         for (index, cell) in rollup.cells.iter().enumerate() {
@@ -195,7 +204,7 @@ impl PipelineSums {
 
             let series = match series_by_labels[labels] {
                 Some(series) => series,
-                None => self.series_of(tuples, cell.tuple, &mut label_values)?,
+                None => self.series_of(tuples, cell.tuple, &mut codes)?,
             };
             series_by_labels[labels] = Some(series);
 
@@ -217,47 +226,46 @@ impl PipelineSums {
         Ok(())
     }
 
-    /// The number of the series in which a tuple counts. `values` is a buffer.
-    fn series_of(
-        &mut self,
-        tuples: &Tuples,
-        tuple: u32,
-        values: &mut Vec<LabelKey>,
-    ) -> Result<u32, EvalError> {
-        values.clear();
-        for (_, position) in &self.by {
-            let value = tuples.columns()[*position].value(tuple).unwrap_or(&TupleValue::NIL);
-            value.add_labels(self.lists, values)?;
-        }
-        if let Some(number) = self.numbers.get(values.as_slice()) {
-            return Ok(*number);
-        }
+    /// The number of the series in which a tuple counts.
+    fn series_of(&mut self, tuples: &Tuples, tuple: u32, codes: &mut Codes) -> Result<u32, EvalError> {
+        codes.key.clear();
+        for ((_, position), known) in self.by.iter().zip(&mut codes.known) {
+            let column = &tuples.columns()[*position];
+            let known = &mut known[column.code(tuple) as usize];
 
-        if self.series.len() >= self.series_max {
-            return Err(EvalError::TooLarge(format!("a job has more than {} series", self.series_max)));
+            if known.is_none() {
+                // Only a lookup of values has several labels for a list. It needs nothing but the dictionary.
+                column.value(tuple).unwrap_or(&TupleValue::NIL).add_labels(self.lists, &mut codes.labels)?;
+                for label in codes.labels.drain(..) {
+                    *known = Some(self.keys.code(&label));
+                }
+            }
+            codes.key.extend(*known);
         }
 
-        let labels: Vec<_> = self
-            .by
-            .iter()
-            .zip(&*values)
-            .map(|((attribute, _), value)| label(&attribute.written, value))
-            .collect();
-        let text_bytes: usize = values.iter().map(LabelKey::bytes).sum();
-        self.bytes += 2 * (size_of::<PartialSeries>() + size_of_val(labels.as_slice()) + text_bytes);
+        let number = self.keys.number(&codes.key);
+        if number == self.series.len() {
+            if number >= self.series_max {
+                return Err(EvalError::TooLarge(format!("a job has more than {} series", self.series_max)));
+            }
+            self.series.push(Vec::with_capacity(1));
+            self.bytes += size_of::<Vec<Step>>() + self.labelled_bytes(number);
+        }
+        Ok(number as u32)
+    }
 
-        let number = self.series.len() as u32;
-        self.numbers.insert(values.clone(), number);
-        self.series.push(SeriesSums {
-            series: PartialSeries { labels, ..PartialSeries::default() },
-            steps: Vec::new(),
-        });
-        Ok(number)
+    /// The memory that a series takes once it has its own labels. The groups of a table get none.
+    fn labelled_bytes(&self, series: usize) -> usize {
+        if matches!(self.output, Output::Table(..)) {
+            return 0;
+        }
+        let labels = self.keys.key(series).labels().map(|value| size_of::<Label>() + value.bytes());
+        2 * (size_of::<PartialSeries>() + labels.sum::<usize>())
     }
 
     /// The position of an interval among the steps of a series. It may be the `likely` one, or the next.
     fn step_of(&mut self, series: u32, interval: u32, likely: usize) -> usize {
-        let steps = &mut self.series[series as usize].steps;
+        let steps = &mut self.series[series as usize];
         for position in [likely, likely + 1] {
             if steps.get(position).is_some_and(|step| step.interval == interval) {
                 return position;
@@ -266,14 +274,15 @@ impl PipelineSums {
 
         steps.binary_search_by_key(&interval, |step| step.interval).unwrap_or_else(|position| {
             self.bytes += size_of::<Step>();
-            steps.insert(position, Step::new(interval, self.output));
+            steps.insert(position, Step::new(interval));
             position
         })
     }
 
     /// Adds the cell with this index to a step of a series.
     fn add_to_step(&mut self, series: u32, step: usize, rollup: &Rollup, index: usize) {
-        let step = &mut self.series[series as usize].steps[step];
+        let detail = self.detail();
+        let step = &mut self.series[series as usize][step];
         let cell = &rollup.cells[index];
         let weight = if self.extrapolates { weight_of(&rollup.tuples, cell.tuple) } else { None };
         self.has_sampled_spans |= weight.is_some_and(|weight| weight != Weight::ONE);
@@ -281,20 +290,17 @@ impl PipelineSums {
         let count_per_span = weight.map_or(1, Weight::millionths);
         step.count = step.count.saturating_add(cell.count.saturating_mul(count_per_span));
 
-        let durations = || &rollup.durations[index];
-        match self.output {
-            Output::Folded(Fold::Count) => {}
-            Output::Folded(Fold::Sum) => {
-                let sum = if self.sums_self_times { durations().self_sum } else { durations().sum };
-                step.value += sum * weight.map_or(1.0, Weight::as_f64);
-            }
-            Output::Folded(Fold::Min) => step.value = step.value.min(durations().min as f64),
-            Output::Folded(Fold::Max) => step.value = step.value.max(durations().max as f64),
-            Output::Sketches | Output::Buckets => {
-                self.bytes -= self.output.bytes_of(&step.sketch);
-                step.sketch.add_cell(rollup, index, count_per_span, &mut self.bins);
-                self.bytes += self.output.bytes_of(&step.sketch);
-            }
+        if detail > Detail::Counts {
+            let durations = &rollup.durations[index];
+            let sum = if self.sums_self_times { durations.self_sum } else { durations.sum };
+            step.sum += sum * weight.map_or(1.0, Weight::as_f64);
+            step.min = step.min.min(durations.min);
+            step.max = step.max.max(durations.max);
+        }
+        if detail == Detail::Sketches {
+            self.bytes -= self.output.bytes_of(&step.sketch);
+            step.sketch.add_cell(rollup, index, count_per_span, &mut self.bins);
+            self.bytes += self.output.bytes_of(&step.sketch);
         }
     }
 
@@ -304,7 +310,7 @@ impl PipelineSums {
         }
 
         let value = match self.output {
-            Output::Folded(Fold::Count) => f64::NAN,
+            Output::Folded(Fold::Count) | Output::Table(..) => f64::NAN,
             // An exemplar has no self time. Without a value it is drawn on its series.
             Output::Folded(_) if self.sums_self_times => f64::NAN,
             Output::Folded(_) => span.duration as f64,
@@ -319,9 +325,9 @@ impl PipelineSums {
         self.exemplars.offer(series, interval, exemplar);
     }
 
-    /// Estimated bytes of its partial series.
+    /// Estimated bytes of its results.
     pub(super) const fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.keys.bytes()
     }
 
     /// Whether it has counted a span that stands for several.
@@ -331,21 +337,47 @@ impl PipelineSums {
 
     /// The values that the labels of its series have, in any order.
     pub(super) fn into_label_values(self) -> impl Iterator<Item = LabelKey> {
-        self.numbers.into_keys().flatten()
+        self.keys.into_values()
     }
 
-    pub(super) fn finish(mut self, pipeline: u32) -> Vec<PartialSeries> {
+    /// Adds the partial series, or the tables of its grouping.
+    pub(super) fn finish(self, pipeline: usize, found: &mut FoundSeries) {
+        match self.output {
+            Output::Table(grouping, measures) => found.tables.extend(self.into_tables(grouping, measures)),
+            _ => found.series.extend(self.into_series(pipeline as u32)),
+        }
+    }
+
+    fn into_tables(mut self, grouping: usize, measures: Measures) -> Vec<FoundTable> {
+        let mut writer = TableWriter::new(grouping, measures.is_coarse);
+        for (number, steps) in self.series.into_iter().enumerate() {
+            let rows =
+                steps.into_iter().map(|step| (step.interval, step.into_stats(measures, &mut self.bins)));
+            writer.add_group(self.keys.key(number).labels(), None, rows);
+        }
+        writer.finish()
+    }
+
+    fn into_series(mut self, pipeline: u32) -> Vec<PartialSeries> {
+        let mut labelled = Vec::new();
+        for (number, steps) in self.series.into_iter().enumerate() {
+            let labels = self.by.iter().zip(self.keys.key(number).labels());
+            let labels = labels.map(|((attribute, _), value)| label(&attribute.written, value)).collect();
+            labelled.push(SeriesSums {
+                series: PartialSeries { pipeline, labels, ..PartialSeries::default() },
+                steps,
+            });
+        }
         for kept in self.exemplars.iter() {
-            self.series[kept.slot as usize].series.exemplars.push(kept.exemplar.clone());
+            labelled[kept.slot as usize].series.exemplars.push(kept.exemplar.clone());
         }
 
         let mut finished = Vec::new();
-        for mut sums in self.series {
-            sums.series.pipeline = pipeline;
+        for sums in labelled {
             match self.output {
                 Output::Folded(fold) => finished.push(sums.into_folded(fold)),
-                Output::Sketches => finished.push(sums.into_sketches(&mut self.bins)),
                 Output::Buckets => finished.extend(sums.into_buckets(&mut self.bins)),
+                Output::Sketches | Output::Table(..) => finished.push(sums.into_sketches(&mut self.bins)),
             }
         }
 
@@ -355,90 +387,11 @@ impl PipelineSums {
     }
 }
 
-impl Output {
-    fn of(function: &MetricsFunction, has_sketches: bool) -> Self {
-        let is_sketched = has_sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
-        match Measure::of(function) {
-            _ if is_sketched => Self::Sketches,
-            Measure { bucketed: true, .. } => Self::Buckets,
-            Measure { fold, .. } => Self::Folded(fold),
-        }
-    }
-
-    /// The memory of the durations of a step, and of what they become in a partial series.
-    fn bytes_of(self, sketch: &SketchSum) -> usize {
-        let grown_bytes = match self {
-            Self::Folded(_) | Self::Sketches => 0,
-            Self::Buckets => sketch.bytes().min(BUCKETS_BYTES_MAX),
-        };
-        sketch.bytes() + grown_bytes * SKETCH_GROWTH
-    }
-}
-
-impl Step {
-    fn new(interval: u32, output: Output) -> Self {
-        let value = if let Output::Folded(fold) = output { fold.start() } else { 0.0 };
-        Self { interval, count: 0, value, sketch: SketchSum::default() }
-    }
-}
-
-impl SeriesSums {
-    fn into_folded(mut self, fold: Fold) -> PartialSeries {
-        for step in self.steps {
-            let value = (fold != Fold::Count).then_some(step.value);
-            push(&mut self.series, step.interval, value, step.count);
-        }
-        self.series
-    }
-
-    fn into_sketches(mut self, bins: &mut Bins) -> PartialSeries {
-        for step in self.steps {
-            step.sketch.add_to(bins);
-            let sketch = bins.take_packed().into_bytes();
-            if !sketch.is_empty() {
-                self.series.intervals.push(step.interval);
-                self.series.sketches.push(sketch);
-            }
-        }
-
-        self.series
-    }
-
-    /// A series for each bucket between powers of two.
-    fn into_buckets(self, bins: &mut Bins) -> Vec<PartialSeries> {
-        let empty_bucket = |bucket: &u32| {
-            let mut series = self.series.clone();
-            series.labels.push(label(BUCKET, &LabelKey::float(buckets::upper_edge(*bucket))));
-            series.exemplars.retain(|exemplar| buckets::code(exemplar.value) == Some(*bucket));
-            series
-        };
-
-        let mut by_bucket = BTreeMap::new();
-        for step in &self.steps {
-            step.sketch.add_to(bins);
-            for (bin, count) in bins.take() {
-                let series = by_bucket.entry(bins::bucket(bin)).or_insert_with_key(empty_bucket);
-                push(series, step.interval, None, count);
-            }
-        }
-        by_bucket.into_values().collect()
-    }
+fn is_of_self_times(function: &MetricsFunction) -> bool {
+    function.attribute().is_some_and(|measured| measured.target == Target::Intrinsic(Intrinsic::SelfTime))
 }
 
 fn weight_of(tuples: &Tuples, tuple: u32) -> Option<Weight> {
     let LabelKey::Int(millionths) = tuples.columns().last()?.value(tuple)?.plain()? else { return None };
     Some(Weight::from_millionths(millionths.cast_unsigned()))
-}
-
-/// Appends a count, or adds it to the last one if that has the same interval and value.
-fn push(series: &mut PartialSeries, interval: u32, value: Option<f64>, count: u64) {
-    let repeats_last = series.intervals.last() == Some(&interval) && series.values.last().copied() == value;
-    match series.counts.last_mut() {
-        Some(last) if repeats_last => *last = last.saturating_add(count),
-        _ => {
-            series.intervals.push(interval);
-            series.counts.push(count);
-            series.values.extend(value);
-        }
-    }
 }

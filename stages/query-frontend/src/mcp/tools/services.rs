@@ -1,5 +1,7 @@
 //! The tools `services` and `service_map`.
 
+use std::collections::HashMap;
+
 use vivace_incidents::changes::changes;
 use vivace_model::{UnixNanos, counted};
 use vivace_query::{ESTIMATED, QueryError, QueryResult};
@@ -90,7 +92,8 @@ async fn service_map(call: Call) -> Result<ToolOutput, QueryError> {
     let found =
         scope.run("service map", |scope| service_map::service_map(scope, None, Unjoined::WarnedOf)).await?;
     let ServiceMap { nodes, edges, .. } = &found.value;
-    let node_of = |name: &str| nodes.iter().find(|node| node.name == name);
+    let nodes: HashMap<&str, &Node> = nodes.iter().map(|node| (node.name.as_str(), node)).collect();
+    let node_of = |name: &str| nodes.get(name).copied();
 
     let is_named = |end: &str| {
         call.arguments.text(AROUND).is_none_or(|name| node_of(end).is_some_and(|node| has_name(node, name)))

@@ -407,13 +407,40 @@ async fn many_services_with_many_operations_are_counted() {
 }
 
 #[tokio::test]
-async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
-    let mut blocks = vec![TracesData::default(); 4];
+async fn a_dense_map_has_more_edges_than_a_metrics_query_has_series() {
+    let mut spans = Vec::new();
+    for edge in 0..3000 {
+        let caller = format!("service-{}", edge % 1000);
+        let callee = format!("service-{}", (edge + 1 + edge / 1000) % 1000);
+        spans.extend([
+            at(
+                10,
+                1000 + edge,
+                &caller,
+                span(1, 0, CLIENT, vec![attribute("server.address", callee.as_str())]),
+            ),
+            at(10, 1000 + edge, &callee, span(2, 1, SERVER, vec![])),
+        ]);
+    }
+
+    let pair = Pair::configured(Config { series_max: 100, ..Config::default() }, spans).await;
+    let (map, inspected) = pair.same_answer(MAP).await;
+    let is_dense = |edge: &&Json| edge["from"].as_str().unwrap().starts_with("service-");
+    assert_eq!((list(&map, "edges").iter().filter(is_dense).count(), inspected), (3000, 0));
+
+    let path = format!("/jaeger/api/dependencies?endTs={}&lookback=7200000", (FIRST + 2 * HOUR) / 1_000_000);
+    let dependencies = pair.0[1].fixture.get(&path, &[]).await.text();
+    assert_eq!(dependencies.matches(r#""parent":"service-"#).count(), 3000);
+}
+
+#[tokio::test]
+async fn rollups_answer_a_map_in_little_memory_and_are_scanned_if_they_exceed_it() {
+    let mut blocks = vec![TracesData::default(); 20];
     for edge in 0..200 {
         let minute = edge;
         let caller = format!("web-{}", edge % 20);
         let callee = format!("api-{}", edge / 20);
-        blocks[minute as usize / 60].resource_spans.extend([
+        blocks[minute as usize / 10].resource_spans.extend([
             at(minute, edge, &caller, span(1, 0, SERVER, vec![])),
             at(minute, edge, &caller, span(2, 1, CLIENT, vec![attribute("server.address", callee.as_str())])),
             at(minute, edge, &callee, span(3, 2, SERVER, vec![])),
@@ -422,7 +449,7 @@ async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
     // The rollups cover a partition up to its newest block.
     blocks.push(TracesData { resource_spans: vec![at(900, 900, "late", span(1, 0, SERVER, vec![]))] });
 
-    let map_within = async |kib: u64| {
+    let within = async |kib: u64, route: &str| {
         let querier =
             vivace_querier::Config { search_group_bytes_max: ByteSize::kib(kib), ..Default::default() };
         let config = Config { job_rows_max: 30, ..Config::default() };
@@ -431,21 +458,24 @@ async fn a_map_that_is_too_large_for_one_job_is_still_read_from_rollups() {
         let caller = Caller { range: FIRST..FIRST + 11 * HOUR, ..caller };
 
         build_rollups(&caller.fixture).await;
-        let plan = format!("{:?}", caller.plan("metrics/service-map?").await);
-        let map = without_examples(caller.get(MAP).await);
+        let plan = format!("{:?}", caller.plan(route).await);
+        let answer = without_examples(caller.get(&format!("/api/{route}")).await);
 
         let inspected = caller.fixture.metrics.spans_inspected.get();
         assert_eq!(plan.contains("SEARCH_GROUP_BYTES_MAX"), inspected > 0, "{plan}");
-        (map, inspected)
+        (answer, inspected)
     };
 
-    let (map, inspected) = map_within(64 << 10).await;
+    // A labelled series for each measure would take 2 MiB.
+    let (map, inspected) = within(200, "metrics/service-map?").await;
     assert_eq!((list(&map, "edges").len(), inspected), (200, 0));
 
-    // All groupings take about 2 MiB, and the largest takes 0.9.
-    assert_eq!(map_within(1200).await, (map.clone(), 0));
+    let by_edge = encoded("{ } | count_over_time() by (resource.service.name, span.server.address)");
+    let by_edge = format!("metrics/query?q={by_edge}");
+    let (counted, inspected) = within(1000, &by_edge).await;
+    assert_eq!(inspected, 0);
 
-    let (scanned_map, inspected) = map_within(800).await;
-    assert_eq!(scanned_map, map);
+    let (scanned, inspected) = within(60, &by_edge).await;
+    assert_eq!(scanned, counted);
     assert!(inspected > 0);
 }

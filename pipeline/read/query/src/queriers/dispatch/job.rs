@@ -24,6 +24,8 @@ use crate::metrics::JobKind;
 const DECODED_FACTOR: usize = 2;
 /// A packed sketch takes about this much more, however short it is.
 const SKETCH_BYTES: usize = 40;
+/// The group, the interval and the count of a table's row. Encoded, they may take a byte each.
+const ROW_BYTES: usize = 16;
 
 /// A job that can be sent to a querier: a lookup of a trace, or a job of a search.
 pub(crate) trait Dispatchable: Sync {
@@ -73,10 +75,16 @@ fn hash_of(block: &BlockRef) -> u64 {
     xxh3_64(block.path.as_bytes())
 }
 
-/// The memory of the sketches in a result, beyond [`DECODED_FACTOR`].
-fn sketch_bytes(found: &Found) -> usize {
+/// The memory of the sketches and rows in a result, beyond [`DECODED_FACTOR`].
+fn unpacked_bytes(found: &Found) -> usize {
     let Found::Series(found) = found else { return 0 };
-    found.series.iter().map(|series| series.sketches.len() * SKETCH_BYTES).sum()
+    let of_series = found.series.iter().map(|series| series.sketches.len() * SKETCH_BYTES);
+    let of_tables = found.tables.iter().map(|table| {
+        size_of_val(table.keys.as_slice())
+            + table.groups.len() * ROW_BYTES
+            + table.sketches.len() * SKETCH_BYTES
+    });
+    of_series.chain(of_tables).sum()
 }
 
 /// The error for a stream that has ended before its last part.
@@ -170,7 +178,7 @@ impl SearchJobAnswer {
         outcome: JobOutcome,
         budget: &MemoryBudget,
     ) -> Result<Self, QueryError> {
-        budget.reserve_memory(&mut self.permit, outcome.results.iter().map(sketch_bytes).sum())?;
+        budget.reserve_memory(&mut self.permit, outcome.results.iter().map(unpacked_bytes).sum())?;
         Ok(Self { outcome, ..self })
     }
 
@@ -290,8 +298,8 @@ impl Dispatchable for Job {
 
         while let Some(part) = stream.try_next().await? {
             budget.reserve(&mut permit, part.encoded_len(), DECODED_FACTOR).map_err(AttemptError::Refused)?;
-            let sketch_bytes = part.found.as_ref().map_or(0, sketch_bytes);
-            budget.reserve_memory(&mut permit, sketch_bytes).map_err(AttemptError::Refused)?;
+            let unpacked_bytes = part.found.as_ref().map_or(0, unpacked_bytes);
+            budget.reserve_memory(&mut permit, unpacked_bytes).map_err(AttemptError::Refused)?;
             parts.extend(part.found);
 
             // Only the last part has metrics.

@@ -1,5 +1,7 @@
 //! Buckets between powers of two, for histograms and for the quantiles that Tempo gives.
 
+use std::f64::consts::FRAC_1_SQRT_2;
+
 /// A duration of zero counts as one nanosecond, so that buckets cover all spans.
 pub(crate) const TIME_MIN: f64 = 1.0;
 
@@ -32,6 +34,11 @@ pub(crate) fn upper_edge(code: u32) -> f64 {
     let code = code.cast_signed();
     let exponent = if code < FAR { code } else { code - FAR - FAR_OFFSET };
     2f64.powi(exponent)
+}
+
+/// The value that stands for all of a bucket in a sketch: its middle on a logarithmic scale.
+pub(crate) fn middle(upper_edge: f64) -> f64 {
+    upper_edge * FRAC_1_SQRT_2
 }
 
 /// Tempo's quantile of spans by upper edge, ascending. The rank is rounded up to a whole span. The values of a bucket

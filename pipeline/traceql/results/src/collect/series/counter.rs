@@ -4,23 +4,21 @@
 use vivace_model::IndirectSort;
 use vivace_proto::internal::FoundSeries;
 use vivace_traceql_evaluation::{EvalError, Grid, Intervals, LabelKey, Lists, Values};
-use vivace_traceql_syntax::ast::{Attribute, Intrinsic, MetricsFunction};
+use vivace_traceql_syntax::ast::{Attribute, MetricsFunction};
 
 use super::dictionary::{DROPPED, DictionaryEncoder};
 use super::exemplars::Exemplars;
-use super::interval_table::IntervalTable;
+use super::grouping::Grouping;
 use super::measure::Measure;
 use super::moments::{MomentTable, SampledSpan};
 use super::series_ids::{PairIds, SeriesIds};
 use super::sketch_table::SketchTable;
+use super::tally::{Chunk, Tally};
 use super::weights::RowWeights;
-use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
+use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values};
 use crate::Batch;
 use crate::packed_sketch::pack;
 use crate::sketch::Cell;
-
-/// Maximum number of cells of a pipeline: 128 MiB, or twice that with values.
-const CELLS_MAX: usize = 1 << 24;
 
 /// Counts spans, or combines one number of each span, by series and interval.
 #[derive(Debug)]
@@ -32,11 +30,11 @@ pub(crate) struct Counter {
     by: Vec<Attribute>,
     intervals: Intervals,
     series_ids: SeriesIds,
-    /// Numbers the pairs of series and bucket, if there are buckets.
+    /// Numbers the pairs of series and bucket, if there are buckets. Sketches replace them.
     buckets: Option<PairIds>,
-    table: IntervalTable,
-    /// Quantile sketches, which replace the buckets and the table.
-    sketches: Option<SketchTable>,
+    tally: Tally,
+    /// None unless its series are the groups of an aggregate.
+    grouping: Option<Grouping>,
     /// None unless the job reads a sample.
     moments: Option<MomentTable>,
     pub(super) exemplars: Exemplars,
@@ -55,16 +53,6 @@ struct Scratch {
     codes: Vec<u32>,
 }
 
-/// How a counter finds the series of rows. Several measures of the same groups encode their labels only once.
-pub(crate) enum Labels<'a> {
-    /// It encodes its labels.
-    Own,
-    /// It also notes the series of each row that it counts.
-    Leading(&'a mut [u32]),
-    /// It uses what a counter that it [follows](Counter::follows) has noted.
-    Following(&'a Counter, &'a [u32]),
-}
-
 /// The columns of a batch that the pipeline reads.
 struct BatchColumns<'a> {
     batch: &'a Batch<'a>,
@@ -73,6 +61,8 @@ struct BatchColumns<'a> {
     /// The interval of all rows, if they share one.
     interval: Option<u32>,
     numbers: Option<Values<'a>>,
+    /// Those of the further measures of a grouping.
+    further_numbers: Vec<Values<'a>>,
     labels: Vec<DictionaryEncoder<'a>>,
     weights: Option<&'a RowWeights>,
     skips_exemplars: bool,
@@ -95,18 +85,27 @@ impl Counter {
             intervals: Intervals::new(&grid),
             series_ids: SeriesIds::new(by.len(), series_max),
             buckets: measure.bucketed.then(|| PairIds::new(series_max.saturating_mul(buckets::BUCKETS_MAX))),
-            table: IntervalTable::new(measure.fold, grid.intervals, CELLS_MAX),
-            sketches: None,
+            tally: Tally::new(measure.fold, grid.intervals),
+            grouping: None,
             moments: None,
             exemplars: Exemplars::new(grid.intervals, exemplars_max),
             scratch: Scratch::default(),
         }
     }
 
+    /// Makes it the counter of a grouping, whose further measures then use its series.
+    pub(super) fn with_grouping(self, grouping: Grouping) -> Self {
+        Self { grouping: Some(grouping), ..self }
+    }
+
     /// Makes it count the values of quantiles in sketches.
     pub(crate) fn sketch_quantiles(&mut self) {
         if self.is_quantile {
-            (self.buckets, self.sketches) = (None, Some(SketchTable::default()));
+            self.buckets = None;
+            self.tally.sketches = Some(SketchTable::default());
+        }
+        if let Some(grouping) = &mut self.grouping {
+            grouping.is_coarse = false;
         }
     }
 
@@ -115,19 +114,9 @@ impl Counter {
         self.moments = Some(MomentTable::new(self.is_quantile));
     }
 
-    /// The attributes of the function and of the labels.
+    /// The attributes of the functions and of the labels.
     pub(crate) fn attributes(&self) -> impl Iterator<Item = &Attribute> + Clone {
-        self.measured.iter().chain(&self.by)
-    }
-
-    /// Whether, of the same selected spans, the leader counts all that this one does, by the same labels and perhaps by
-    /// their status.
-    pub(crate) fn follows(&self, leader: &Self) -> bool {
-        let further = leader.by.strip_prefix(&self.by[..]);
-        further.is_some_and(|further| further.is_empty() || further == [Attribute::from(Intrinsic::Status)])
-            && self.measured == leader.measured
-            && leader.buckets.is_none()
-            && leader.sketches.is_none()
+        self.measured.iter().chain(self.grouping.iter().flat_map(Grouping::attributes)).chain(&self.by)
     }
 
     /// Counts these rows, which ascend. Without `weights`, each counts once.
@@ -136,11 +125,10 @@ impl Counter {
         batch: &Batch<'_>,
         rows: &[u32],
         weights: Option<&RowWeights>,
-        mut source: Labels<'_>,
     ) -> Result<(), EvalError> {
         let numbers = self.measured.as_ref().map(|attribute| batch.values(attribute, Lists::Elements));
-        let by = if matches!(source, Labels::Following(..)) { &[] } else { &self.by[..] };
-        let labels = by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
+        let further_numbers = self.grouping.as_ref().map(|grouping| grouping.numbers(batch));
+        let labels = self.by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
         let (starts, interval) = match batch.approximate_start() {
             Some(start) => (&[][..], Some(self.intervals.of(start.0.cast_signed()))),
             None => (batch.starts()?, self.intervals.of_all(batch.starts()?)),
@@ -151,13 +139,14 @@ impl Counter {
             starts,
             interval,
             numbers: numbers.transpose()?,
+            further_numbers: further_numbers.transpose()?.unwrap_or_default(),
             labels: labels.collect::<Result<_, _>>()?,
             weights,
             skips_exemplars: starts.is_empty(),
         };
         for chunk in rows.chunks(CHUNK_ROWS) {
             batch.check()?;
-            self.add_chunk(&mut columns, chunk, &mut source)?;
+            self.add_chunk(&mut columns, chunk)?;
             if let Some(weights) = weights {
                 self.add_moments(chunk, weights);
             }
@@ -174,7 +163,7 @@ impl Counter {
         let Some(moments) = &mut self.moments else { return };
         let Scratch { rows: counted, intervals, values, slots, .. } = &self.scratch;
         let rows = if slots.len() == chunk.len() { chunk } else { counted };
-        let needs_values = self.is_quantile || self.table.has_sums();
+        let needs_values = self.is_quantile || self.tally.table.has_sums();
 
         for (at, (row, slot)) in rows.iter().zip(slots).enumerate() {
             if *slot == DROPPED {
@@ -186,7 +175,7 @@ impl Counter {
                 Some(pairs) if self.is_quantile => pairs.halves(*slot).0,
                 _ => *slot,
             };
-            let cell = Cell::new(intervals[at], if self.sketches.is_some() { value } else { 0.0 });
+            let cell = Cell::new(intervals[at], if self.tally.sketches.is_some() { value } else { 0.0 });
             let weight = weights.counts[*row as usize] as f64 / weights.unit;
 
             moments
@@ -194,13 +183,8 @@ impl Counter {
         }
     }
 
-    fn add_chunk(
-        &mut self,
-        columns: &mut BatchColumns<'_>,
-        rows: &[u32],
-        source: &mut Labels<'_>,
-    ) -> Result<(), EvalError> {
-        let Self { is_time, intervals, series_ids, buckets, table, sketches, exemplars, scratch, .. } = self;
+    fn add_chunk(&mut self, columns: &mut BatchColumns<'_>, rows: &[u32]) -> Result<(), EvalError> {
+        let Self { is_time, intervals, series_ids, buckets, tally, grouping, exemplars, scratch, .. } = self;
         let starts = columns.starts;
         let grid = *intervals;
         scratch.intervals.clear();
@@ -210,46 +194,27 @@ impl Counter {
         }
         if let Some(numbers) = &columns.numbers {
             measured_values::fill(numbers, rows, &mut scratch.values);
-            if buckets.is_some() || sketches.is_some() {
-                let zero = if *is_time { buckets::TIME_MIN } else { 0.0 };
-                for value in scratch.values.iter_mut().filter(|value| **value <= 0.0) {
-                    *value = if *value < 0.0 { f64::NAN } else { zero };
-                }
+            if buckets.is_some() || tally.sketches.is_some() {
+                measured_values::drop_negative(&mut scratch.values, *is_time);
             }
         }
         let all_count = !scratch.drop_uncounted(rows);
         let Scratch { rows: counted, intervals, values, slots, codes } = scratch;
         let rows = if all_count { rows } else { counted };
-        if let Labels::Following(leader, noted) = source {
-            slots.clear();
-            slots.extend(
-                rows.iter().map(|row| series_ids.translate(&leader.series_ids, noted[*row as usize])),
-            );
-        } else {
-            series_ids.fill(&mut columns.labels, rows, slots, codes);
-        }
-        if let Labels::Leading(noted) = source {
-            rows.iter().zip(&*slots).for_each(|(row, slot)| noted[*row as usize] = *slot);
-        }
+        series_ids.fill(&mut columns.labels, rows, slots, codes);
         if let Some(pairs) = buckets {
             for (slot, value) in slots.iter_mut().zip(&*values) {
                 *slot = buckets::code(*value).map_or(DROPPED, |bucket| pairs.number(*slot, bucket));
             }
         }
-        match (sketches, columns.weights) {
-            (Some(sketches), Some(weights)) => {
-                sketches.count(slots, intervals, values, weights.counts_of(rows))
-            }
-            (Some(sketches), None) => match columns.interval {
-                Some(interval) => sketches.count_in_interval(slots, interval, values),
-                None => sketches.count(slots, intervals, values, std::iter::repeat(1)),
-            },
-            (None, Some(weights)) => {
-                table.weigh(slots, intervals, values, weights.counts_of(rows), weights.unit)
-            }
-            (None, None) if table.has_values() => table.fold(slots, intervals, values),
-            (None, None) => table.count(slots, intervals),
+
+        let chunk =
+            Chunk { rows, slots, intervals, values, interval: columns.interval, weights: columns.weights };
+        tally.add(chunk);
+        if let Some(grouping) = grouping {
+            grouping.add(&columns.further_numbers, chunk);
         }
+
         columns.skips_exemplars = columns.skips_exemplars || exemplars.skips(starts, rows);
         let mut at = if columns.skips_exemplars { rows.len() } else { 0 };
         while let Some(skipped) =
@@ -269,43 +234,51 @@ impl Counter {
     pub(crate) fn bytes(&self) -> usize {
         let pairs = self.buckets.as_ref().map_or(0, PairIds::bytes);
         let moments = self.moments.as_ref().map_or(0, MomentTable::bytes);
-        self.sketches
-            .as_ref()
-            .map_or(self.table.bytes(), SketchTable::bytes)
-            .saturating_add(pairs + moments + self.series_ids.bytes() + self.exemplars.bytes())
+        let further = self.grouping.as_ref().map_or(0, Grouping::bytes);
+        let measures = self.tally.bytes().saturating_add(further);
+        measures.saturating_add(pairs + moments + self.series_ids.bytes() + self.exemplars.bytes())
     }
 
-    /// Adds the partial series.
+    /// Adds the partial series, or the tables of its grouping.
     pub(crate) fn finish(self, pipeline: u32, packs_sketches: bool, found: &mut FoundSeries) {
-        let packs = packs_sketches && self.sketches.is_some() && self.moments.is_none();
-        found.truncated |= self.sketches.as_ref().map_or(self.table.full, |sketches| sketches.full);
-        let mut exemplars: Vec<_> = self.exemplars.iter().collect();
+        let Self { by, series_ids, buckets: pairs, tally, grouping, moments, exemplars, .. } = self;
+        let packs = packs_sketches && tally.sketches.is_some() && moments.is_none();
+        found.truncated |= tally.is_full();
+
+        let mut exemplars: Vec<_> = exemplars.iter().collect();
         exemplars.indirect_sort_by_key(|kept| kept.slot);
-        let counted = (0..self.table.slots())
-            .filter_map(|slot| Some((slot, partial(pipeline, Vec::new(), &self.table, slot)?)));
-        for (slot, mut series) in counted.chain(self.sketches.into_iter().flat_map(SketchTable::finish)) {
-            series.pipeline = pipeline;
-            if let Some(moments) = &self.moments {
+        let counted = tally.into_series().map(|(slot, mut series)| {
+            if let Some(moments) = &moments {
                 series.moments = moments.of_series(slot, &series);
             }
+            let start = exemplars.partition_point(|kept| kept.slot < slot);
+            let own = exemplars[start..].iter().take_while(|kept| kept.slot == slot);
+            series.exemplars.extend(own.map(|kept| kept.exemplar.clone()));
+            (slot, series)
+        });
 
+        if let Some(grouping) = grouping {
+            let groups = counted.map(|(slot, series)| (slot, series_ids.values(slot), series));
+            found.tables.extend(grouping.finish(groups));
+            return;
+        }
+
+        for (slot, mut series) in counted {
+            series.pipeline = pipeline;
             if packs {
                 pack(&mut series);
             }
 
-            let (tuple, bucket) = match &self.buckets {
+            let (tuple, bucket) = match &pairs {
                 Some(pairs) => {
                     let (tuple, bucket) = pairs.halves(slot);
                     (tuple, Some(buckets::upper_edge(bucket)))
                 }
                 None => (slot, None),
             };
-            let values = self.series_ids.values(tuple);
-            series.labels.extend(self.by.iter().zip(&values).map(|(by, value)| label(&by.written, value)));
+            let values = series_ids.values(tuple);
+            series.labels.extend(by.iter().zip(&values).map(|(by, value)| label(&by.written, value)));
             series.labels.extend(bucket.map(|edge| label(BUCKET, &LabelKey::float(edge))));
-            let start = exemplars.partition_point(|kept| kept.slot < slot);
-            let own = exemplars[start..].iter().take_while(|kept| kept.slot == slot);
-            series.exemplars.extend(own.map(|kept| kept.exemplar.clone()));
             found.series.push(series);
         }
     }

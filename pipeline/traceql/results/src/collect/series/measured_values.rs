@@ -3,6 +3,7 @@
 use arrow::array::Array;
 use vivace_traceql_evaluation::{ColumnVector, Value, Values};
 
+use super::buckets;
 use super::dictionary::for_each_first;
 
 /// The first value of each row; NaN if there is none that counts. Times are nanoseconds.
@@ -12,6 +13,14 @@ pub(super) fn fill(values: &Values<'_>, rows: &[u32], out: &mut Vec<f64>) {
     // The first vector with a value decides, be it a number or not: so it writes last.
     for vector in values.vectors.iter().rev() {
         fill_vector(vector, rows, out);
+    }
+}
+
+/// Prepares values for buckets and sketches: a negative one becomes NaN, and a time of zero the shortest time.
+pub(super) fn drop_negative(values: &mut [f64], is_time: bool) {
+    let zero = if is_time { buckets::TIME_MIN } else { 0.0 };
+    for value in values.iter_mut().filter(|value| **value <= 0.0) {
+        *value = if *value < 0.0 { f64::NAN } else { zero };
     }
 }
 

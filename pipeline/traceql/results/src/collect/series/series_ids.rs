@@ -98,8 +98,6 @@ pub(crate) struct SeriesIds {
     codes: Vec<ValueDictionary>,
     /// One for each label after the first.
     pairs: Vec<PairIds>,
-    /// See [`Self::translate`]: its own number for each of the other numbering.
-    translated: Vec<u32>,
 }
 
 impl SeriesIds {
@@ -107,7 +105,7 @@ impl SeriesIds {
         // Each new value makes a new series, so the limit of series also limits the values of a label.
         let codes = (0..labels).map(|_| ValueDictionary::new(series_max, LABEL_BYTES_MAX)).collect();
         let pairs = (1..labels).map(|_| PairIds::new(series_max)).collect();
-        Self { codes, pairs, translated: Vec::new() }
+        Self { codes, pairs }
     }
 
     /// Finds the series of each row. `scratch` is a buffer.
@@ -133,32 +131,10 @@ impl SeriesIds {
         }
     }
 
-    /// Its number for a series of another numbering, whose first labels are its own. That must always be the same one.
-    #[inline]
-    pub(crate) fn translate(&mut self, other: &Self, series: u32) -> u32 {
-        match self.translated.get(series as usize) {
-            Some(own) if *own != UNKNOWN => *own,
-            _ if series == DROPPED => DROPPED,
-            _ => self.translate_new(other, series),
-        }
-    }
-
-    #[cold]
-    fn translate_new(&mut self, other: &Self, series: u32) -> u32 {
-        let mut codes =
-            self.codes.iter_mut().zip(other.values(series)).map(|(codes, key)| codes.key_code(key));
-        let first = codes.next().unwrap_or(0);
-        let own =
-            self.pairs.iter_mut().zip(codes).fold(first, |tuple, (pairs, code)| pairs.number(tuple, code));
-        self.translated.resize(self.translated.len().max(series as usize + 1), UNKNOWN);
-        self.translated[series as usize] = own;
-        own
-    }
-
     /// Estimated bytes of memory.
     pub(crate) fn bytes(&self) -> usize {
         let codes: usize = self.codes.iter().map(ValueDictionary::bytes).sum();
-        codes + size_of_val(&self.translated[..]) + self.pairs.iter().map(PairIds::bytes).sum::<usize>()
+        codes + self.pairs.iter().map(PairIds::bytes).sum::<usize>()
     }
 
     /// The label values of a series.

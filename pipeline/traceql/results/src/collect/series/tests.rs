@@ -2,6 +2,7 @@
 
 mod compare;
 mod rows;
+mod tables;
 
 use std::collections::BTreeMap;
 
@@ -57,7 +58,12 @@ fn found(
     all_first: bool,
     limits: (usize, usize),
 ) -> FoundSeries {
-    let mut collector = SeriesCollector::new(&[(function.clone(), by.to_vec())], grid, limits.0, limits.1);
+    let collector = SeriesCollector::new(&[(function.clone(), by.to_vec())], &[], grid, limits.0, limits.1);
+    collected(collector, batches, all_first)
+}
+
+/// The results of a collector whose first pipeline selects the selected rows.
+fn collected(mut collector: SeriesCollector, batches: &[Vec<Row>], all_first: bool) -> FoundSeries {
     for rows in batches {
         let full_batch = batch(rows);
         let runs = runs_of(rows);

@@ -3,21 +3,23 @@
 use std::iter::Sum;
 
 use vivace_model::{SpanId, TraceId, UnixNanos};
-use vivace_proto::internal::Exemplar;
-use vivace_traceql_results::PackedSketch;
+use vivace_proto::internal::{Exemplar, PartialSeries};
+use vivace_traceql_syntax::ast::MetricsFunction;
+
+use crate::PackedSketch;
 
 /// Jobs return times as floats, which are exact only to this many nanoseconds.
 const TIME_STEP: u64 = 1000;
-/// About the memory of an exemplar with its ids.
-const EXEMPLAR_BYTES: usize = 2 * size_of::<Exemplar>();
 
 /// What was measured of some spans; other measures are zero or none. Durations are nanoseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Stats {
     /// The number of spans.
     pub count: u64,
-    /// Its variance, if it is an estimate from a sample. Only the sum of all intervals of a group has a meaning.
+    /// Its variance, if it is an estimate from a sample.
     pub variance: f64,
+    /// The part of such an estimate that senders have dropped.
+    pub(crate) extrapolated: f64,
     /// The number of failed spans.
     pub errors: u64,
     /// The sum of the measured attribute.
@@ -26,8 +28,8 @@ pub struct Stats {
     pub min: Option<f64>,
     /// The maximum of the measured attribute.
     pub max: Option<f64>,
-    pub(super) sketch: PackedSketch,
-    pub(super) exemplar: Option<Box<Exemplar>>,
+    pub(crate) sketch: PackedSketch,
+    pub(crate) exemplar: Option<Box<Exemplar>>,
 }
 
 impl Stats {
@@ -46,6 +48,7 @@ impl Stats {
     pub fn add(&mut self, other: &Self) {
         self.count = self.count.saturating_add(other.count);
         self.variance += other.variance;
+        self.extrapolated += other.extrapolated;
         self.errors = self.errors.saturating_add(other.errors);
         self.sum += other.sum;
         self.min = combine(self.min, other.min, f64::min);
@@ -92,12 +95,43 @@ impl Stats {
     fn exemplar_time(&self) -> Option<u64> {
         self.exemplar.as_ref().map(|exemplar| exemplar.time)
     }
+}
 
-    /// The estimated bytes of memory, with the number of its interval.
-    pub(super) fn bytes(&self) -> usize {
-        let exemplar_bytes = if self.exemplar.is_some() { EXEMPLAR_BYTES } else { 0 };
-        size_of::<(u32, Self)>() + self.sketch.bytes() + exemplar_bytes
+/// What the unpacked series of a function says of each of its intervals. Every function also counts, so only the first
+/// of a grouping `is_counted`.
+pub(crate) fn rows_of(
+    function: &MetricsFunction,
+    series: &PartialSeries,
+    is_counted: bool,
+) -> Vec<(u32, Stats)> {
+    let mut rows = Vec::new();
+    let mut end = 0;
+
+    // Only a sketch has several items in an interval.
+    for equal in series.intervals.chunk_by(|one, next| one == next) {
+        let items = end..end + equal.len();
+        end = items.end;
+        let values = series.values.get(items.clone()).unwrap_or_default().iter().copied();
+        let counts = series.counts.get(items.clone()).unwrap_or_default().iter().copied();
+
+        let mut stats = Stats::default();
+        if is_counted {
+            stats.count = counts.clone().fold(0, u64::saturating_add);
+            for moments in series.moments.get(items).unwrap_or_default() {
+                stats.variance += moments.count_variance;
+                stats.extrapolated += moments.extrapolated;
+            }
+        }
+        match function {
+            MetricsFunction::SumOverTime(_) => stats.sum = values.sum(),
+            MetricsFunction::MinOverTime(_) => stats.min = values.reduce(f64::min),
+            MetricsFunction::MaxOverTime(_) => stats.max = values.reduce(f64::max),
+            MetricsFunction::QuantileOverTime(..) => stats.sketch = PackedSketch::of(values.zip(counts)),
+            _ => {}
+        }
+        rows.push((equal[0], stats));
     }
+    rows
 }
 
 impl<'a> Sum<&'a Self> for Stats {

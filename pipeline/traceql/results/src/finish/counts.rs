@@ -4,27 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use vivace_proto::internal::Exemplar;
 use vivace_traceql_evaluation::LabelKey;
 use vivace_traceql_syntax::ast::{Attribute, Literal};
 
 use super::SeriesMerger;
+use super::group_table::GroupTable;
 use super::merged_pipeline::Partial;
 use crate::collect::series::compare::{META_ERROR, META_TYPE, TOTAL_TYPES};
-
-/// The spans of one pipeline that have the same labels.
-#[derive(Clone, Debug, PartialEq)]
-pub struct RawSeries {
-    /// The values of `by()`, in its order.
-    pub labels: Vec<LabelKey>,
-    /// One of the spans, if the query asked for exemplars.
-    pub exemplar: Option<Exemplar>,
-    /// Intervals that have spans, ascending: each with its count, and its minimum, maximum or sum if there is one.
-    /// For quantiles, an interval comes once for each rounded value, ascending.
-    pub steps: Vec<(u32, u64, Option<f64>)>,
-    /// The variance of the count of all steps; 0 unless it comes from a sample.
-    pub variance: f64,
-}
 
 /// The values of an attribute that `compare()` has counted, in baseline and selection together.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,22 +23,6 @@ pub struct ValueCounts {
     pub values: Vec<(Literal, u64)>,
 }
 
-impl RawSeries {
-    /// Rounds extrapolated counts to whole spans. Each step takes over the remainder of the one before, so that many
-    /// small steps still add up to the total.
-    fn of(partial: &Partial, unit: u64, exemplar: Option<Exemplar>) -> Self {
-        let labels = partial.labels.iter().map(|(_, value)| value.clone()).collect();
-        let cells = partial.sketches.iter().flat_map(|sketches| sketches.iter());
-        let mut remainder = unit / 2;
-        let steps = partial.steps.iter().chain(cells).map(|(interval, count, value)| {
-            let count = count.saturating_add(remainder);
-            remainder = count % unit;
-            (interval, count / unit, value)
-        });
-        Self { labels, exemplar, steps: steps.collect(), variance: partial.variance() }
-    }
-}
-
 impl SeriesMerger {
     /// Whether a job dropped series.
     #[must_use]
@@ -60,13 +30,10 @@ impl SeriesMerger {
         self.truncated
     }
 
-    /// The series of each pipeline, in the order of the query.
-    pub fn raw_series(&self) -> impl Iterator<Item = impl Iterator<Item = RawSeries>> {
-        self.pipelines.iter().map(move |merged| {
-            merged.partials.iter().zip(merged.exemplars()).map(move |(partial, exemplars)| {
-                RawSeries::of(partial, merged.unit, exemplars.into_iter().next().map(|(_, it)| it))
-            })
-        })
+    /// The groups of each grouping of an aggregate.
+    #[must_use]
+    pub fn into_tables(self) -> Vec<GroupTable> {
+        self.pipelines.into_iter().filter_map(|merged| Some(merged.table?.finish(merged.unit))).collect()
     }
 
     /// The spans that the pipeline with the fewest has counted, in a query without `compare()`.
@@ -84,8 +51,12 @@ impl SeriesMerger {
     #[must_use]
     pub fn sampled_spans_max(&self, one_in: u64) -> u64 {
         let spans = self.pipelines.iter().map(|merged| {
-            let spans: f64 = merged.partials.iter().map(|partial| merged.spans(partial.total())).sum();
-            let variance: f64 = merged.partials.iter().map(Partial::variance).sum();
+            let mut spans = 0.0;
+            let mut variance = 0.0;
+            for item in merged.items_by_series().flatten() {
+                spans += item.spans;
+                variance += item.moments.count_variance;
+            }
 
             let weight = (1.0 + variance / spans.max(1.0)).min(one_in as f64);
             (spans / weight) as u64
