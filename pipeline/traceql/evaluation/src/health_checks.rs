@@ -45,9 +45,9 @@ impl ScanPlan {
     /// # Errors
     /// As [`Self::new`].
     pub fn without_health_checks(&self, search: &Search) -> Result<Option<Self>, EvalError> {
+        // A query with further roles nearly always needs full traces for those, so it is not parsed again.
         let is_for_series = matches!(self.kind(), PlanKind::Series { .. });
-        if !is_for_series || !self.needs_full_trace() || !self.derives_of_traces_only(Intrinsic::HealthCheck)
-        {
+        if !is_for_series || !self.needs_full_trace() || !self.is_only_role_of_trace(Intrinsic::HealthCheck) {
             return Ok(None);
         }
 

@@ -387,7 +387,7 @@ impl ScanPlan {
     }
 
     /// Whether the query uses this derived field, and no other that depends on the trace.
-    pub(crate) fn derives_of_traces_only(&self, field: Intrinsic) -> bool {
+    pub(crate) fn is_only_role_of_trace(&self, field: Intrinsic) -> bool {
         self.query.derived.fields.iter().filter(|derived| derived.needs_trace()).eq([&field])
     }
 

@@ -184,7 +184,7 @@ pub struct SeriesMerger {
     /// In an aggregate: one for each grouping.
     pipelines: Vec<MergedPipeline>,
     /// In an aggregate: one for each pipeline of the query.
-    columns: Vec<Column>,
+    measures: Vec<PipelineMeasure>,
     truncated: bool,
     lacks_rare_errors: bool,
     error_tables: Vec<Arc<[u8]>>,
@@ -194,11 +194,11 @@ pub struct SeriesMerger {
 
 /// What a pipeline of an aggregate measures.
 #[derive(Debug)]
-struct Column {
+struct PipelineMeasure {
     grouping: usize,
     function: MetricsFunction,
     /// Whether it is the first of its grouping.
-    is_counted: bool,
+    gives_count: bool,
 }
 
 impl SeriesMerger {
@@ -222,7 +222,7 @@ impl SeriesMerger {
             series_max,
             groups,
             pipelines,
-            columns: Vec::new(),
+            measures: Vec::new(),
             truncated: false,
             lacks_rare_errors: false,
             error_tables: Vec::new(),
@@ -250,10 +250,10 @@ impl SeriesMerger {
         for (grouping, shape) in shapes.iter().enumerate() {
             let mut own: Vec<_> = pipelines.by_ref().take(shape.pipelines as usize).collect();
             for (position, merged) in own.iter().enumerate() {
-                self.columns.push(Column {
+                self.measures.push(PipelineMeasure {
                     grouping,
                     function: merged.function.clone(),
-                    is_counted: position == 0,
+                    gives_count: position == 0,
                 });
             }
             self.pipelines.push(own.remove(0).into_grouping(*shape, &own));
@@ -281,7 +281,7 @@ impl SeriesMerger {
         Ok(())
     }
 
-    /// The limit admits as many rows of a table as steps of series. The governor still counts all their memory.
+    /// The limit counts only the measures that a grouping uses. The governor counts its whole rows.
     fn check_limit(&self) -> Result<(), EvalError> {
         let tables = self.pipelines.iter().filter_map(|merged| merged.table.as_ref());
         self.groups.check(self.bytes() - tables.map(GroupTable::unused_bytes).sum::<usize>())
@@ -291,18 +291,18 @@ impl SeriesMerger {
         if let Some(sampling) = &mut self.sampling {
             sampling.add(&mut series);
         }
-        if self.columns.is_empty() {
+        if self.measures.is_empty() {
             return self.pipelines.get_mut(series.pipeline as usize).ok_or_else(of_no_pipeline)?.add(series);
         }
         if series.intervals.is_empty() {
             return Ok(());
         }
 
-        let Column { grouping, function, is_counted } =
-            self.columns.get(series.pipeline as usize).ok_or_else(of_no_pipeline)?;
+        let PipelineMeasure { grouping, function, gives_count } =
+            self.measures.get(series.pipeline as usize).ok_or_else(of_no_pipeline)?;
         let merged = &mut self.pipelines[*grouping];
         merged.approximate |= matches!(function, MetricsFunction::QuantileOverTime(..));
-        merged.table.as_mut().ok_or_else(of_no_pipeline)?.add_series(function, series, *is_counted)
+        merged.table.as_mut().ok_or_else(of_no_pipeline)?.add_series(function, series, *gives_count)
     }
 
     fn add_table(&mut self, table: FoundTable) -> Result<(), EvalError> {

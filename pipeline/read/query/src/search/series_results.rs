@@ -111,9 +111,16 @@ impl MergedSeries {
             // The permit covers the results until they are all merged.
             let PendingSeries { found, permit: _permit } = pending;
 
-            for series in found {
-                self.merger.add(series).map_err(QueryError::of_evaluation)?;
-                self.memory.resize(self.merger.bytes())?;
+            for mut series in found {
+                // Rows take many times their encoded size, so memory is reserved after each table.
+                let tables = std::mem::take(&mut series.tables).into_iter();
+                let tables =
+                    tables.map(|table| FoundSeries { tables: vec![table], ..FoundSeries::default() });
+
+                for part in std::iter::once(series).chain(tables) {
+                    self.merger.add(part).map_err(QueryError::of_evaluation)?;
+                    self.memory.resize(self.merger.bytes())?;
+                }
             }
             Ok(self)
         })

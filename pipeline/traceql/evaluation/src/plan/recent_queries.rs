@@ -1,4 +1,4 @@
-//! Keeps the metrics queries that the process has compiled last. The jobs of a query differ only in their intervals,
+//! Keeps the metrics queries that the process has compiled last. Most jobs of a query differ only in their intervals,
 //! and the watcher asks the same for each tenant.
 
 use std::num::NonZeroUsize;

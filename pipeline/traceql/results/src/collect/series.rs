@@ -3,6 +3,7 @@
 //! quantiles, and counts by powers of two for histograms. Times are nanoseconds here.
 //! Does not own: making final series of them (`finish`).
 
+mod accumulator;
 pub(crate) mod buckets;
 mod cell_counts;
 pub(crate) mod compare;
@@ -17,7 +18,6 @@ mod moments;
 mod overflow_list;
 pub(crate) mod series_ids;
 mod sketch_table;
-mod tally;
 mod weights;
 
 #[cfg(test)]

@@ -104,7 +104,7 @@ impl GroupTable {
         &mut self,
         function: &MetricsFunction,
         mut series: PartialSeries,
-        is_counted: bool,
+        gives_count: bool,
     ) -> Result<(), EvalError> {
         if matches!(function, MetricsFunction::QuantileOverTime(..)) {
             let bucket = series.labels.pop().map(|label| LabelKey::of_message(label.value).literal());
@@ -112,7 +112,7 @@ impl GroupTable {
             series.values = vec![buckets::middle(edge); series.intervals.len()];
         }
 
-        let rows = rows_of(function, &series, is_counted);
+        let rows = rows_of(function, &series, gives_count);
         let labels =
             series.labels.into_iter().map(|label| self.keys.code(&LabelKey::of_message(label.value)));
         let key: Vec<u32> = labels.collect();

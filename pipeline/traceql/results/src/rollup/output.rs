@@ -49,7 +49,8 @@ pub(super) struct Step {
     pub(super) sum: f64,
     pub(super) min: i64,
     pub(super) max: i64,
-    pub(super) sketch: SketchSum,
+    /// Boxed, because most queries need none.
+    pub(super) sketch: Option<Box<SketchSum>>,
 }
 
 /// A series of a metrics query, before it gets its steps.
@@ -84,18 +85,19 @@ impl Output {
     }
 
     /// The memory of the durations of a step, and of what they become in a partial series.
-    pub(super) fn bytes_of(self, sketch: &SketchSum) -> usize {
+    pub(super) fn bytes_of(self, step: &Step) -> usize {
+        let Some(sketch) = &step.sketch else { return 0 };
         let grown_bytes = match self {
             Self::Folded(_) | Self::Sketches | Self::Table(..) => 0,
             Self::Buckets => sketch.bytes().min(BUCKETS_BYTES_MAX),
         };
-        sketch.bytes() + grown_bytes * SKETCH_GROWTH
+        size_of::<SketchSum>() + sketch.bytes() + grown_bytes * SKETCH_GROWTH
     }
 }
 
 impl Step {
     pub(super) fn new(interval: u32) -> Self {
-        Self { interval, count: 0, sum: 0.0, min: i64::MAX, max: i64::MIN, sketch: SketchSum::default() }
+        Self { interval, count: 0, sum: 0.0, min: i64::MAX, max: i64::MIN, sketch: None }
     }
 
     const fn value(&self, fold: Fold) -> Option<f64> {
@@ -104,6 +106,12 @@ impl Step {
             Fold::Sum => Some(self.sum),
             Fold::Min => Some(self.min as f64),
             Fold::Max => Some(self.max as f64),
+        }
+    }
+
+    fn add_sketch_to(&self, bins: &mut Bins) {
+        if let Some(sketch) = &self.sketch {
+            sketch.add_to(bins);
         }
     }
 
@@ -116,7 +124,7 @@ impl Step {
             ..Stats::default()
         };
         if measures.sketch {
-            self.sketch.add_to(bins);
+            self.add_sketch_to(bins);
             stats.sketch = if measures.is_coarse { bins.take_coarse() } else { bins.take_packed() };
         }
         stats
@@ -133,7 +141,7 @@ impl SeriesSums {
 
     pub(super) fn into_sketches(mut self, bins: &mut Bins) -> PartialSeries {
         for step in self.steps {
-            step.sketch.add_to(bins);
+            step.add_sketch_to(bins);
             let sketch = bins.take_packed().into_bytes();
             if !sketch.is_empty() {
                 self.series.intervals.push(step.interval);
@@ -155,7 +163,7 @@ impl SeriesSums {
 
         let mut by_bucket = BTreeMap::new();
         for step in &self.steps {
-            step.sketch.add_to(bins);
+            step.add_sketch_to(bins);
             for (bin, count) in bins.take() {
                 let series = by_bucket.entry(bins::bucket(bin)).or_insert_with_key(empty_bucket);
                 push(series, step.interval, None, count);

@@ -298,9 +298,9 @@ impl PipelineSums {
             step.max = step.max.max(durations.max);
         }
         if detail == Detail::Sketches {
-            self.bytes -= self.output.bytes_of(&step.sketch);
-            step.sketch.add_cell(rollup, index, count_per_span, &mut self.bins);
-            self.bytes += self.output.bytes_of(&step.sketch);
+            self.bytes -= self.output.bytes_of(step);
+            step.sketch.get_or_insert_default().add_cell(rollup, index, count_per_span, &mut self.bins);
+            self.bytes += self.output.bytes_of(step);
         }
     }
 
@@ -377,7 +377,8 @@ impl PipelineSums {
             match self.output {
                 Output::Folded(fold) => finished.push(sums.into_folded(fold)),
                 Output::Buckets => finished.extend(sums.into_buckets(&mut self.bins)),
-                Output::Sketches | Output::Table(..) => finished.push(sums.into_sketches(&mut self.bins)),
+                Output::Sketches => finished.push(sums.into_sketches(&mut self.bins)),
+                Output::Table(..) => unreachable!("the groups of a table become no series"),
             }
         }
 

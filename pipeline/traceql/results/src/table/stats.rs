@@ -98,11 +98,11 @@ impl Stats {
 }
 
 /// What the unpacked series of a function says of each of its intervals. Every function also counts, so only the first
-/// of a grouping `is_counted`.
+/// of a grouping `gives_count`.
 pub(crate) fn rows_of(
     function: &MetricsFunction,
     series: &PartialSeries,
-    is_counted: bool,
+    gives_count: bool,
 ) -> Vec<(u32, Stats)> {
     let mut rows = Vec::new();
     let mut end = 0;
@@ -115,7 +115,7 @@ pub(crate) fn rows_of(
         let counts = series.counts.get(items.clone()).unwrap_or_default().iter().copied();
 
         let mut stats = Stats::default();
-        if is_counted {
+        if gives_count {
             stats.count = counts.clone().fold(0, u64::saturating_add);
             for moments in series.moments.get(items).unwrap_or_default() {
                 stats.variance += moments.count_variance;

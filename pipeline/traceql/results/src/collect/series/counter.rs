@@ -6,6 +6,7 @@ use vivace_proto::internal::FoundSeries;
 use vivace_traceql_evaluation::{EvalError, Grid, Intervals, LabelKey, Lists, Values};
 use vivace_traceql_syntax::ast::{Attribute, MetricsFunction};
 
+use super::accumulator::{Accumulator, Chunk};
 use super::dictionary::{DROPPED, DictionaryEncoder};
 use super::exemplars::Exemplars;
 use super::grouping::Grouping;
@@ -13,7 +14,6 @@ use super::measure::Measure;
 use super::moments::{MomentTable, SampledSpan};
 use super::series_ids::{PairIds, SeriesIds};
 use super::sketch_table::SketchTable;
-use super::tally::{Chunk, Tally};
 use super::weights::RowWeights;
 use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values};
 use crate::Batch;
@@ -32,7 +32,7 @@ pub(crate) struct Counter {
     series_ids: SeriesIds,
     /// Numbers the pairs of series and bucket, if there are buckets. Sketches replace them.
     buckets: Option<PairIds>,
-    tally: Tally,
+    accumulator: Accumulator,
     /// None unless its series are the groups of an aggregate.
     grouping: Option<Grouping>,
     /// None unless the job reads a sample.
@@ -85,7 +85,7 @@ impl Counter {
             intervals: Intervals::new(&grid),
             series_ids: SeriesIds::new(by.len(), series_max),
             buckets: measure.bucketed.then(|| PairIds::new(series_max.saturating_mul(buckets::BUCKETS_MAX))),
-            tally: Tally::new(measure.fold, grid.intervals),
+            accumulator: Accumulator::new(measure.fold, grid.intervals),
             grouping: None,
             moments: None,
             exemplars: Exemplars::new(grid.intervals, exemplars_max),
@@ -102,7 +102,7 @@ impl Counter {
     pub(crate) fn sketch_quantiles(&mut self) {
         if self.is_quantile {
             self.buckets = None;
-            self.tally.sketches = Some(SketchTable::default());
+            self.accumulator.sketches = Some(SketchTable::default());
         }
         if let Some(grouping) = &mut self.grouping {
             grouping.is_coarse = false;
@@ -163,7 +163,7 @@ impl Counter {
         let Some(moments) = &mut self.moments else { return };
         let Scratch { rows: counted, intervals, values, slots, .. } = &self.scratch;
         let rows = if slots.len() == chunk.len() { chunk } else { counted };
-        let needs_values = self.is_quantile || self.tally.table.has_sums();
+        let needs_values = self.is_quantile || self.accumulator.table.has_sums();
 
         for (at, (row, slot)) in rows.iter().zip(slots).enumerate() {
             if *slot == DROPPED {
@@ -175,7 +175,8 @@ impl Counter {
                 Some(pairs) if self.is_quantile => pairs.halves(*slot).0,
                 _ => *slot,
             };
-            let cell = Cell::new(intervals[at], if self.tally.sketches.is_some() { value } else { 0.0 });
+            let cell =
+                Cell::new(intervals[at], if self.accumulator.sketches.is_some() { value } else { 0.0 });
             let weight = weights.counts[*row as usize] as f64 / weights.unit;
 
             moments
@@ -184,7 +185,9 @@ impl Counter {
     }
 
     fn add_chunk(&mut self, columns: &mut BatchColumns<'_>, rows: &[u32]) -> Result<(), EvalError> {
-        let Self { is_time, intervals, series_ids, buckets, tally, grouping, exemplars, scratch, .. } = self;
+        let Self {
+            is_time, intervals, series_ids, buckets, accumulator, grouping, exemplars, scratch, ..
+        } = self;
         let starts = columns.starts;
         let grid = *intervals;
         scratch.intervals.clear();
@@ -194,7 +197,7 @@ impl Counter {
         }
         if let Some(numbers) = &columns.numbers {
             measured_values::fill(numbers, rows, &mut scratch.values);
-            if buckets.is_some() || tally.sketches.is_some() {
+            if buckets.is_some() || accumulator.sketches.is_some() {
                 measured_values::drop_negative(&mut scratch.values, *is_time);
             }
         }
@@ -210,7 +213,7 @@ impl Counter {
 
         let chunk =
             Chunk { rows, slots, intervals, values, interval: columns.interval, weights: columns.weights };
-        tally.add(chunk);
+        accumulator.add(chunk);
         if let Some(grouping) = grouping {
             grouping.add(&columns.further_numbers, chunk);
         }
@@ -235,19 +238,19 @@ impl Counter {
         let pairs = self.buckets.as_ref().map_or(0, PairIds::bytes);
         let moments = self.moments.as_ref().map_or(0, MomentTable::bytes);
         let further = self.grouping.as_ref().map_or(0, Grouping::bytes);
-        let measures = self.tally.bytes().saturating_add(further);
+        let measures = self.accumulator.bytes().saturating_add(further);
         measures.saturating_add(pairs + moments + self.series_ids.bytes() + self.exemplars.bytes())
     }
 
     /// Adds the partial series, or the tables of its grouping.
     pub(crate) fn finish(self, pipeline: u32, packs_sketches: bool, found: &mut FoundSeries) {
-        let Self { by, series_ids, buckets: pairs, tally, grouping, moments, exemplars, .. } = self;
-        let packs = packs_sketches && tally.sketches.is_some() && moments.is_none();
-        found.truncated |= tally.is_full();
+        let Self { by, series_ids, buckets: pairs, accumulator, grouping, moments, exemplars, .. } = self;
+        let packs = packs_sketches && accumulator.sketches.is_some() && moments.is_none();
+        found.truncated |= accumulator.is_full();
 
         let mut exemplars: Vec<_> = exemplars.iter().collect();
         exemplars.indirect_sort_by_key(|kept| kept.slot);
-        let counted = tally.into_series().map(|(slot, mut series)| {
+        let counted = accumulator.into_series().map(|(slot, mut series)| {
             if let Some(moments) = &moments {
                 series.moments = moments.of_series(slot, &series);
             }

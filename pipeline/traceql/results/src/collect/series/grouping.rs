@@ -5,9 +5,9 @@ use vivace_proto::internal::{FoundTable, PartialSeries};
 use vivace_traceql_evaluation::{EvalError, LabelKey, Lists, Values};
 use vivace_traceql_syntax::ast::{Attribute, MetricsFunction};
 
+use super::accumulator::{Accumulator, Chunk};
 use super::measure::Measure;
 use super::sketch_table::SketchTable;
-use super::tally::{Chunk, Tally};
 use super::{buckets, measured_values};
 use crate::table::found::TableWriter;
 use crate::table::stats::rows_of;
@@ -28,7 +28,7 @@ pub(super) struct Grouping {
 #[derive(Debug)]
 struct FurtherMeasure {
     function: MetricsFunction,
-    tally: Tally,
+    accumulator: Accumulator,
 }
 
 /// Buffers for the rows of a chunk that have a number.
@@ -53,7 +53,10 @@ impl Grouping {
         let further = functions.map(|function| {
             let Measure { fold, bucketed, .. } = Measure::of(&function);
             let sketches = bucketed.then(SketchTable::default);
-            FurtherMeasure { function, tally: Tally { sketches, ..Tally::new(fold, intervals) } }
+            FurtherMeasure {
+                function,
+                accumulator: Accumulator { sketches, ..Accumulator::new(fold, intervals) },
+            }
         });
         Self {
             number,
@@ -76,23 +79,23 @@ impl Grouping {
 
     /// Measures the rows that its counter has just counted.
     pub(super) fn add(&mut self, numbers: &[Values<'_>], counted: Chunk<'_>) {
-        for (FurtherMeasure { function, tally }, numbers) in self.further.iter_mut().zip(numbers) {
+        for (FurtherMeasure { function, accumulator }, numbers) in self.further.iter_mut().zip(numbers) {
             let values = &mut self.measured.values;
             measured_values::fill(numbers, counted.rows, values);
 
-            if tally.sketches.is_some() {
+            if accumulator.sketches.is_some() {
                 measured_values::drop_negative(values, Measure::of(function).is_time());
                 if self.is_coarse {
                     values.iter_mut().for_each(|value| *value = middle_of_bucket(*value));
                 }
             }
-            tally.add(self.measured.of(counted));
+            accumulator.add(self.measured.of(counted));
         }
     }
 
     /// Estimated bytes of memory; `usize::MAX` if something was left out for lack of memory.
     pub(super) fn bytes(&self) -> usize {
-        self.further.iter().map(|measure| measure.tally.bytes()).fold(0, usize::saturating_add)
+        self.further.iter().map(|measure| measure.accumulator.bytes()).fold(0, usize::saturating_add)
     }
 
     /// Joins the further measures with the series of the counter, which come with their slots and labels, ascending.
@@ -100,10 +103,10 @@ impl Grouping {
         self,
         counted: impl Iterator<Item = (u32, Vec<LabelKey>, PartialSeries)>,
     ) -> Vec<FoundTable> {
-        let has_sketches = self.further.iter().any(|measure| measure.tally.sketches.is_some());
+        let has_sketches = self.further.iter().any(|measure| measure.accumulator.sketches.is_some());
         let mut further = Vec::new();
-        for FurtherMeasure { function, tally } in self.further {
-            further.push((function, tally.into_series().peekable()));
+        for FurtherMeasure { function, accumulator } in self.further {
+            further.push((function, accumulator.into_series().peekable()));
         }
 
         let mut writer = TableWriter::new(self.number, self.is_coarse && has_sketches);

@@ -12,7 +12,7 @@ const CELLS_MAX: usize = 1 << 24;
 
 /// Counts, combined values or sketches.
 #[derive(Debug)]
-pub(super) struct Tally {
+pub(super) struct Accumulator {
     pub(super) table: IntervalTable,
     /// Quantile sketches, which replace the table.
     pub(super) sketches: Option<SketchTable>,
@@ -32,7 +32,7 @@ pub(super) struct Chunk<'a> {
     pub(super) weights: Option<&'a RowWeights>,
 }
 
-impl Tally {
+impl Accumulator {
     pub(super) fn new(fold: Fold, intervals: u32) -> Self {
         Self { table: IntervalTable::new(fold, intervals, CELLS_MAX), sketches: None }
     }
