@@ -77,10 +77,10 @@ debian_package() {
     mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
     mv "$root/usr/share/doc/vivace/LICENSE" "$root/usr/share/doc/vivace/copyright"
     install -D -m 644 -t "$root/lib/systemd/system" "${units[@]}"
-    # It may come to have passwords, and systemd reads it as root.
-    install -D -m 600 -t "$root/etc/vivace" packaging/vivace.env
+    # The settings are no conffile: `vivace service` edits them, so dpkg would stop an upgrade to ask about them.
+    install -d "$root/etc/vivace"
+    install -D -m 644 -t "$root/usr/share/vivace" packaging/vivace.env
     install -D -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}
-    echo /etc/vivace/vivace.env >"$root/DEBIAN/conffiles"
     (cd "$root" && find lib usr -type f | LC_ALL=C sort | xargs md5sum) >"$root/DEBIAN/md5sums"
     libraries="$(packaging/needs.py "$binary")"
     # For dpkg, 1.0.0~rc.1 is before 1.0.0.

@@ -38,6 +38,8 @@ def test_the_debian_package_from_installation_to_purge(machine: Machine) -> None
     machine("echo VIVACE_HTTP_LISTEN=127.0.0.1:3300 >>/etc/vivace/vivace.env")
     machine(f"dpkg --install /packages/{DEB.name}")
     find(machine, 3300)
+    # dpkg asks about an edited conffile whenever a release changes it, which fails an unattended upgrade.
+    assert machine("dpkg-query --show --showformat '${Conffiles}' vivace") == ""
     assert machine("find /var/lib/vivace -name '*.parquet'")
     assert not re.search("not permitted|Read-only file system|Failed with result", machine("journalctl --unit vivace"))
 
