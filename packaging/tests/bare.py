@@ -64,6 +64,14 @@ class Machine:
             output("podman", "rm", "--force", "--time=0", self.id)
 
 
+def curl(machine: Machine, arguments: str, variables: str = "") -> str:
+    """The HTTP status that this machine's curl gets in the container's network, with the files in its /root."""
+    process = output("podman", "inspect", "--format={{.State.Pid}}", machine.id).strip()
+    # A port that listens only on 127.0.0.1 does not answer there.
+    command = f"curl -sS --noproxy '*' --connect-to ::127.0.0.2: -o /dev/null -w '%{{http_code}}' {arguments}"
+    return output("nsenter", f"--target={process}", "--net", "bash", "-ec", f"cd /proc/{process}/root/root\n{variables}\n{command}")
+
+
 def refused(machine: Machine, command: str, code: int = 1) -> str:
     """What a command prints in /root. It has to exit with this code."""
     return machine(f'cd /root; code=0; {command.strip()} 2>&1 || code=$?; [ "$code" = {code} ]')

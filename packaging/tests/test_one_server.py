@@ -4,19 +4,11 @@ import re
 import subprocess
 from pathlib import Path
 
-from bare import DEB, Machine, documented, first_span, output, refused
+from bare import DEB, Machine, curl, documented, first_span, output, refused
 from services import eventually
 
 PAGE = "guides/one-server.md"
 HOST = "traces.example.com"
-
-
-def curl(machine: Machine, arguments: str, variables: str = "") -> str:
-    """The HTTP status that this machine's curl gets in the container's network, with the files in its /root."""
-    process = output("podman", "inspect", "--format={{.State.Pid}}", machine.id).strip()
-    # A port that listens only on 127.0.0.1 does not answer there.
-    command = f"curl -sS --noproxy '*' --connect-to ::127.0.0.2: -o /dev/null -w '%{{http_code}}' {arguments}"
-    return output("nsenter", f"--target={process}", "--net", "bash", "-ec", f"cd /proc/{process}/root/root\n{variables}\n{command}")
 
 
 def test_from_the_package_to_a_server_for_a_team(machine: Machine, tmp_path: Path) -> None:

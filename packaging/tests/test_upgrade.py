@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from bare import DEB, TRACE, VERSION, Machine, first_span, output
+from bare import DEB, TRACE, VERSION, Machine, curl, first_span, output
 from services import eventually
 
 PREVIOUS_DEB = os.environ.get("PREVIOUS_DEB", "")
@@ -21,10 +21,12 @@ def test_an_upgrade_from_the_previous_release_keeps_traces_logins_and_settings(m
     password, token = (re.search(rf"{label}: +(\S+)", printed)[1] for label in ("Password of admin", "Token for senders"))
     client = "VIVACE_ENDPOINT=https://localhost:3200 VIVACE_TLS_CA_FILE=/etc/vivace/setup-ca.crt vivace"
     settings = machine("cat /etc/vivace/vivace.env")
+    machine("cp /etc/vivace/setup-ca.crt /root")
 
     def send(number: int) -> None:
         span = first_span().replace(TRACE, f"{number}{TRACE[1:]}")
-        machine(f"VIVACE_TOKEN={token} {client} import --to https://localhost:4318 - <<<'{span}'")
+        login = f"--cacert setup-ca.crt --oauth2-bearer {token}"
+        assert curl(machine, f"{login} --json '{span}' https://localhost:4318/v1/traces") == "200"
 
     def stored() -> int:
         return machine(f"VIVACE_TOKEN={password} {client} export '{{ }}'").count("first-span")
