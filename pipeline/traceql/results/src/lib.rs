@@ -38,7 +38,6 @@ pub use finish::{
 pub use limits::GroupLimit;
 pub use local_days::{LocalDays, Run};
 pub use merge::{SpanRow, TagsMerger, TopRows, TracesMerger, merge_summary, stand_in_for_root};
-pub use merge_equal::merge_equal;
 pub use packed_sketch::PackedSketch;
 pub use sketch::quantile;
 pub use sort_key::SortKey;

@@ -15,7 +15,8 @@ use super::{CompiledQuery, Grid, PlanKind};
 use crate::EvalError;
 
 const QUERIES_MAX: NonZeroUsize = NonZeroUsize::new(32).unwrap();
-/// A query that may take more is not kept. That includes all with patterns, which have a cache of their own.
+/// The most bytes that a kept query may take once compiled. Any with a pattern may take more; patterns have their own
+/// cache.
 const QUERY_BYTES_MAX: usize = 1 << 20;
 
 /// By the text of the query and its encoded kind, without the intervals.

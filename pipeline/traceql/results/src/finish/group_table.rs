@@ -15,9 +15,9 @@ use crate::table::keys::Keys;
 use crate::table::stats::rows_of;
 use crate::table::{Key, Stats};
 
-/// A group's list of rows grows by this share of its length, because most of a table's memory is rows.
+/// A full list of rows grows by its length divided by this. Doubling would waste too much: most of a table is rows.
 const GROWTH_ONE_IN: usize = 4;
-/// About what one measure of a row takes: as much as a step of a series.
+/// The bytes that the limit of a query counts for one measure of a row: about those of a step of a series.
 const MEASURE_BYTES: usize = 20;
 
 /// The groups of one grouping.
@@ -67,7 +67,7 @@ impl GroupTable {
         self.keys.bytes() + lists + rows + self.exemplars.bytes()
     }
 
-    /// The part of that which rows keep for measures that the grouping lacks.
+    /// The part of [`Self::bytes`] that rows keep for measures which the grouping lacks.
     pub(super) const fn unused_bytes(&self) -> usize {
         self.capacity
             * size_of::<(u32, Stats)>().saturating_sub(self.shape.pipelines as usize * MEASURE_BYTES)

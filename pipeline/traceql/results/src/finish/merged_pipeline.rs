@@ -243,7 +243,7 @@ impl MergedPipeline {
         samples
     }
 
-    /// Makes its series estimates from a sample of one trace in so many.
+    /// Marks its series as estimates. `one_in` is the number of traces that a usual trace of the sample stands for.
     pub(super) fn estimate(&mut self, one_in: u64, omissions: &Omissions) {
         let filter = self.filter.as_ref();
         let unseen = Unseen {

@@ -8,7 +8,7 @@ use std::hash::Hash;
 use ahash::RandomState;
 use hashbrown::HashMap;
 
-use crate::merge_equal;
+use crate::merge_equal::merge_equal;
 
 /// The keys of the table. It then takes less than a megabyte.
 const LATEST_KEYS_MAX: usize = 28_000;

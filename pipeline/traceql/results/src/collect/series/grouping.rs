@@ -9,9 +9,10 @@ use super::accumulator::{Accumulator, Chunk};
 use super::measure::Measure;
 use super::sketch_table::SketchTable;
 use super::{buckets, measured_values};
+use crate::Batch;
+use crate::merge_equal::merge_equal;
 use crate::table::found::TableWriter;
 use crate::table::stats::rows_of;
-use crate::{Batch, merge_equal};
 
 /// What is measured of a grouping.
 #[derive(Debug)]
