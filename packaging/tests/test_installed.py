@@ -34,6 +34,9 @@ def test_the_debian_package_from_installation_to_purge(machine: Machine) -> None
     assert (mounts["/"][:2], mounts["/var/lib/vivace"][:2]) == ("ro", "rw")
     machine("systemd-analyze security --threshold=15 vivace")
 
+    machine("cmp /usr/share/vivace/vivace.env /etc/vivace/vivace.env")
+    assert machine("stat --format '%a %U' /etc/vivace/vivace.env") == "600 root\n"
+
     # An upgrade restarts it, and keeps settings and traces. The stop before that writes a block.
     machine("echo VIVACE_HTTP_LISTEN=127.0.0.1:3300 >>/etc/vivace/vivace.env")
     machine(f"dpkg --install /packages/{DEB.name}")
@@ -43,6 +46,7 @@ def test_the_debian_package_from_installation_to_purge(machine: Machine) -> None
     assert machine("find /var/lib/vivace -name '*.parquet'")
     assert not re.search("not permitted|Read-only file system|Failed with result", machine("journalctl --unit vivace"))
 
+    machine("cp /etc/vivace/vivace.env /etc/vivace/vivace.env~")
     assert "/var/lib/vivace" in machine("dpkg --purge vivace")
     assert machine("systemctl is-active vivace || true") == "inactive\n"
     assert machine("find /etc /usr -name '*vivace*'") == ""
