@@ -7,13 +7,14 @@ use anyhow::{Context, Result, bail};
 use vivace_api::Client;
 use vivace_integration_tests::Stage;
 
-use crate::process::wait_idle;
+use crate::process::{metric, wait_idle};
 use crate::stack::installation::{Installation, Pod};
 use crate::stack::options::{Binary, Stack};
 use crate::{LoadOptions, Payload, Server, fresh, send};
 
 /// Processes that are idle for this time have caught up.
 const CAUGHT_UP: Duration = Duration::from_millis(1500);
+const STORE_REQUESTS: &str = "vivace_store_requests_total";
 
 /// The running processes of one binary.
 pub(super) struct Deployment<'a> {
@@ -114,6 +115,16 @@ impl<'a> Deployment<'a> {
         let readers =
             pods.iter_mut().filter(|(stage, _)| matches!(stage, Stage::Querier | Stage::QueryFrontend));
         readers.map(|(_, pod)| pod.cpu()).sum()
+    }
+
+    /// The requests that Vivace's processes have made to the store so far.
+    pub(super) async fn store_requests(&self) -> Result<u64> {
+        let Processes::Stages { pods, .. } = &self.processes else { return metric(&self.api, STORE_REQUESTS).await };
+        let mut requests = 0;
+        for (_, pod) in pods {
+            requests += metric(&pod.vivace.client(), STORE_REQUESTS).await?;
+        }
+        Ok(requests)
     }
 
     /// The name of each process, with its CPU-seconds and its peak memory in bytes.

@@ -16,6 +16,8 @@ use crate::stack::dice::Dice;
 
 /// Collectors send requests of about this many spans.
 const REQUEST_SPANS: usize = 2000;
+/// A long job starts at this interval, in seconds.
+const JOB_EVERY_SECONDS: u64 = 10;
 
 /// The traffic.
 #[derive(Debug)]
@@ -77,15 +79,24 @@ impl Exports {
 
     fn generate_second(&mut self, rate: u64) {
         let is_faulty = self.faulty_since.is_some_and(|since| self.second >= since);
+        if self.second.is_multiple_of(JOB_EVERY_SECONDS) && self.surplus < rate {
+            let job = traces::generate_job(&mut self.dice, self.second * SECOND);
+            self.schedule(job);
+        }
         while self.surplus < rate {
             let start = self.second * SECOND + self.dice.below(SECOND);
-            for (pod, span) in traces::generate(&mut self.dice, start, is_faulty) {
-                let arrival = pod.arrival(span.end_time_unix_nano / SECOND, self.late_one_in);
-                self.waiting.entry((arrival, pod)).or_default().push(span);
-                self.surplus += 1;
-            }
+            let trace = traces::generate(&mut self.dice, start, is_faulty);
+            self.schedule(trace);
         }
         self.surplus -= rate;
         self.second += 1;
+    }
+
+    fn schedule(&mut self, trace: Vec<(Pod, Span)>) {
+        for (pod, span) in trace {
+            let arrival = pod.arrival(span.end_time_unix_nano / SECOND, self.late_one_in);
+            self.waiting.entry((arrival, pod)).or_default().push(span);
+            self.surplus += 1;
+        }
     }
 }

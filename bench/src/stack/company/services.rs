@@ -46,6 +46,9 @@ pub(super) fn service_name(service: u64) -> String {
 }
 
 impl Operation {
+    /// The consumer of a further service, which runs long jobs.
+    pub(super) const JOB: Self = Self { service: SERVICES, number: OPERATIONS - 1 };
+
     pub(super) fn any_of(service: u64, dice: &mut Dice) -> Self {
         Self { service, number: popular(dice, OPERATIONS) }
     }

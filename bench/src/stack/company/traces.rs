@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use vivace_model::time_units::SECOND;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_testkit::attribute;
@@ -18,6 +19,12 @@ const FAN_OUT_MAX: u64 = 100;
 const FAILURES_ONE_IN: u64 = 500;
 /// What the fault adds to each query of its service in production, in nanoseconds.
 const FAULT_DELAY: u64 = 300_000_000;
+
+/// The seconds that a long job takes.
+const JOB_SECONDS: Range<u64> = 60..600;
+/// A long job makes a query at this interval, in seconds.
+const JOB_STEP_SECONDS: usize = 10;
+const JOB_FAILURES_ONE_IN: u64 = 50;
 
 /// A trace while it is generated.
 struct Trace<'a> {
@@ -50,6 +57,25 @@ pub(in crate::stack) fn generate(dice: &mut Dice, start: u64, is_faulty: bool) -
 
     let mut trace = Trace { id, is_staging: dice.one_in(10), is_faulty, dice, spans: Vec::new() };
     trace.handle(operation, 0, start);
+    trace.spans
+}
+
+/// The spans of a job that starts at these Unix nanoseconds, and takes minutes. Its steps are sent long before it is.
+pub(super) fn generate_job(dice: &mut Dice, start: u64) -> Vec<(Pod, Span)> {
+    let operation = Operation::JOB;
+    let pod = Pod { service: operation.service, number: 1 + dice.below(PODS - 1) };
+    let seconds = JOB_SECONDS.start + dice.below(JOB_SECONDS.end - JOB_SECONDS.start);
+    let has_failed = dice.one_in(JOB_FAILURES_ONE_IN);
+    let id = [dice.number().to_be_bytes(), dice.number().to_be_bytes()].concat();
+
+    let mut trace = Trace { id, is_staging: false, is_faulty: false, dice, spans: Vec::new() };
+    let job = Place { pod, id: trace.span_id(), parent: 0, time: start..start + seconds * SECOND };
+    for second in (0..seconds).step_by(JOB_STEP_SECONDS) {
+        let began = start + second * SECOND;
+        let step = Place { pod, id: trace.span_id(), parent: job.id, time: began..began + trace.work() };
+        trace.add(operation.query(), &step, false);
+    }
+    trace.add(operation.request(has_failed), &job, has_failed);
     trace.spans
 }
 

@@ -70,6 +70,7 @@ impl Run<'_> {
     async fn measure_live(&mut self, name: &str, has_viewer: bool) -> Result<()> {
         let cpu_before = self.deployment.cpu_seconds()?;
         let spans_before = self.exports.spans;
+        let requests_before = self.deployment.store_requests().await?;
 
         let mut loads = Vec::new();
         for _ in 0..self.company.viewed_minutes * MINUTE / RELOAD_SECONDS {
@@ -80,8 +81,10 @@ impl Run<'_> {
         }
 
         let millions = (self.exports.spans - spans_before) as f64 / 1e6;
+        let requests = self.deployment.store_requests().await? - requests_before;
         let cells = vec![
             ("CPU-s per million spans", (self.deployment.cpu_seconds()? - cpu_before) / millions, 1),
+            ("store requests a minute", requests as f64 / self.company.viewed_minutes as f64, 0),
             ("first load, CPU-s", loads.first().copied().unwrap_or_default(), 2),
             ("mean load, CPU-s", loads.iter().sum::<f64>() / loads.len().max(1) as f64, 2),
         ];

@@ -75,5 +75,5 @@ pub(super) fn all(step: u64) -> Vec<Query> {
 }
 
 fn accepting_age(name: &'static str, path: &str, traceql: Option<&str>) -> Query {
-    Query::new(name, &format!("{path}&maxAge=30s"), traceql)
+    Query::new(name, &format!("{path}&maxAge=2m"), traceql)
 }
