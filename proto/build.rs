@@ -11,9 +11,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes("RecentColumnsPart.arrow")
         .bytes("TraceJobPart.traces_data")
         .bytes("DigestSection.header")
-        .bytes("CountedTail.file")
         .bytes("FoundSpans.streams")
-        .bytes("TailFile.file")
         .compile_fds(descriptors)?;
     query_api()
 }

@@ -47,7 +47,7 @@ mod tests {
     use crate::internal::querier_server::SERVICE_NAME;
 
     /// The protocol version, and the [`fingerprint`] of its messages.
-    const FINGERPRINT: (&str, u64) = ("v2", 0x7c9f_94ea_67d4_090f);
+    const FINGERPRINT: (&str, u64) = ("v2", 0xeffe_e895_5642_ff32);
 
     /// FNV-1a of the definitions, without their comments and white space.
     fn fingerprint() -> u64 {

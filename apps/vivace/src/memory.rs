@@ -127,16 +127,6 @@ mod tests {
         (settings, shares)
     }
 
-    #[test]
-    fn the_memory_for_running_counts_grows_with_the_limit() {
-        for name in ["querier", ALL] {
-            let tail_mib = |limit_mib| started(name, limit_mib, true).1.of(Part::Tail).ceiling >> 20;
-            assert!(tail_mib(4096) > 600 && tail_mib(8192) > 1200, "{name}");
-        }
-        assert_eq!(started("querier", 400, true).1.of(Part::Tail).ceiling >> 20, 184);
-        assert_eq!(started("ingester", 4096, true).1.of(Part::Tail).ceiling, 0);
-    }
-
     /// The rows of the table of stages, and everything in one process of a small machine.
     #[test]
     fn every_stage_starts_inside_its_row_without_a_setting() {

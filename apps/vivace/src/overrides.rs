@@ -222,7 +222,7 @@ fn check(own: &TenantOverrides) -> Result<(), String> {
 pub(crate) fn defaults(settings: &Settings) -> TenantLimits {
     let Settings { limits, compactor, .. } = settings;
     let mut defaults = TenantLimits {
-        automatic_shard: settings.process.multitenancy_enabled && settings.log().is_kafka(),
+        automatic_shard: settings.process.multitenancy_enabled,
         retention: compactor.retention_limits(),
         queries: QueryLimits { concurrent_max: limits.queries_concurrent_max, ..QueryLimits::default() },
         ..TenantLimits::default()

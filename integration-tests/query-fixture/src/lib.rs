@@ -306,7 +306,7 @@ impl Fixture {
                 sharding: Sharding::all(partition_count),
                 offsets,
                 level: 0,
-                created: NOW,
+                created: self.engine.now(),
             };
             let block = self.store_block(description, traces).await;
             let body =

@@ -90,7 +90,7 @@ impl ObjectStore for ClockedStore {
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
         let kind = match path.extension() {
             Some("parquet") => Some(0),
-            Some("digest") if path.as_ref().contains("/counts-3/") => Some(2),
+            Some("digest") if path.as_ref().contains("/counts-4/") => Some(2),
             Some("digest") => Some(1),
             _ => None,
         };

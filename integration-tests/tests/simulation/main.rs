@@ -35,8 +35,8 @@ mod run;
 mod sabotage;
 mod searcher;
 mod seeds;
-mod snapshots;
 mod spans;
+mod viewers;
 mod world;
 mod writer;
 
@@ -112,7 +112,7 @@ fn what_was_acknowledged_is_what_is_queryable_once() {
 }
 
 #[test]
-fn running_counts_have_each_span_once() {
+fn live_views_have_each_span_once() {
     let all = 0..number("SEEDS").unwrap_or(SEEDS).div_ceil(LIVE_EVERY);
     let seeds = number("SEED").map_or(all, |seed| seed..seed + 1);
 
@@ -120,7 +120,7 @@ fn running_counts_have_each_span_once() {
     for (seed, outcome) in on_all_cores(seeds, |seed| caught(|| run_plan(Plan::live(seed)))) {
         all.add(&outcome.unwrap_or_else(|message| panic!("rerun with SEED={seed}: {message}")));
     }
-    assert!(all.snapshots > 0, "no answer was from a snapshot: {all:?}");
+    assert!(all.older_answers > 0, "no answer was from rollups alone: {all:?}");
 }
 
 #[test]

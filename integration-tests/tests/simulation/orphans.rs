@@ -70,7 +70,8 @@ impl Strays {
             start_min: made,
             end_max: made,
             created: made,
-            kept_minutes: vivace_ledger::KeptMinutes(0),
+            kept_minutes: vivace_ledger::Hint(0),
+            backlog_seconds: vivace_ledger::Hint(0),
         };
         let body = EntryBody::Ingested {
             offsets: block.offsets,

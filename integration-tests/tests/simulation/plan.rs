@@ -83,7 +83,7 @@ impl Plan {
         self.starts != Starts::Earlier
     }
 
-    /// A run with spans of the present, which lasts for several rounds of the running counts.
+    /// A run with spans of the present, which lasts until rollups have some of them.
     pub(crate) fn live(seed: u64) -> Self {
         let starts = if dice(seed, "starts").random_bool(0.5) { Starts::Recent } else { Starts::AroundNow };
         Self { starts, storm: Duration::from_secs(70), writers: 1, ..Self::of(seed, None) }

@@ -23,7 +23,7 @@ use crate::plan::Plan;
 use crate::reader::{QueryPath, QueryTally, read};
 use crate::sabotage::Sabotage;
 use crate::searcher::{Mood, SearchKind};
-use crate::snapshots;
+use crate::viewers;
 use crate::world::World;
 use crate::writer::{write, write_once};
 
@@ -68,8 +68,8 @@ pub(crate) struct Outcome {
     damaged: u64,
     /// Files that were replaced in spite of a condition, such as those of the writers' checks.
     ignored_conditions: usize,
-    /// Answers from snapshots.
-    pub(crate) snapshots: u64,
+    /// Answers that rollups gave without the tail.
+    pub(crate) older_answers: u64,
     /// Searches in the calm.
     searched: u64,
     answered: u64,
@@ -124,7 +124,7 @@ impl Outcome {
         self.compared += other.compared;
         self.damaged += other.damaged;
         self.ignored_conditions += other.ignored_conditions;
-        self.snapshots += other.snapshots;
+        self.older_answers += other.older_answers;
         self.searched += other.searched;
         self.answered += other.answered;
         self.failed += other.failed;
@@ -200,7 +200,7 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     }
     let mut viewers = JoinSet::new();
     for path in paths.iter().filter(|_| plan.has_viewers()) {
-        viewers.spawn(snapshots::view(Arc::clone(path), end));
+        viewers.spawn(viewers::view(Arc::clone(path), end));
     }
     let mut compacting = JoinSet::new();
     compacting.spawn(Compactors::new(world).run(end));
@@ -229,7 +229,7 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     let compactors = compactors.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     let mut outcome = reckon(world, &mut nodes, compactors, operator, &paths).await;
     outcome.merges_lost = world.jobs("lost");
-    outcome.snapshots += viewed;
+    outcome.older_answers += viewed;
     outcome.damaged = damaged;
     outcome.ignored_conditions = ignored_conditions;
     outcome.digest_reads = paths.iter().map(|path| path.store.digest_reads()).sum();
@@ -257,7 +257,7 @@ async fn reckon(
     let mut outcome = Outcome::default();
     stored(world, nodes).await;
     if world.plan.has_viewers() {
-        outcome.snapshots = snapshots::check_calm(world, paths).await;
+        outcome.older_answers = viewers::check_calm(world, paths).await;
     }
     if world.plan.night() {
         sleep_well(world).await;

@@ -22,6 +22,7 @@ mod hold;
 mod job;
 mod memory;
 mod metrics;
+mod notifications;
 mod notifier;
 mod orphans;
 mod output_writer;

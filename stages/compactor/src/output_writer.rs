@@ -14,7 +14,7 @@ use vivace_compaction::{
     CompactedBlock, Compaction, CompactionInput, CompactionOutcome, KeepTraces, compact_opened,
     decoded_sizes, open_inputs,
 };
-use vivace_ledger::{BlockMeta, KeptMinutes, PartitionState, block_path, delete_files};
+use vivace_ledger::{BlockMeta, Hint, PartitionState, block_path, delete_files};
 use vivace_model::block::BlockDescription;
 use vivace_model::{BlockId, OffsetRange, UnixNanos};
 use vivace_runtime::caught;
@@ -231,7 +231,7 @@ fn description(inputs: &[Arc<BlockMeta>], created: UnixNanos) -> BlockDescriptio
 fn outputs(
     inputs: &[Arc<BlockMeta>],
     now: UnixNanos,
-    kept_minutes: KeptMinutes,
+    kept_minutes: Hint,
     named: &[BlockId],
     files: &[CompactedBlock],
 ) -> Vec<BlockMeta> {

@@ -11,11 +11,10 @@ use backon::BackoffBuilder;
 use tokio::sync::{SemaphorePermit, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, info, warn};
+use tracing::{error, info, warn};
 use vivace_block::BlockError;
 use vivace_ledger::{Chain, LedgerError, PartitionState, delete_files};
-use vivace_log::LogError;
-use vivace_model::{BlockId, ErrorKind, Offset, Partition, TenantId};
+use vivace_model::{BUSY_SPANS_PER_MINUTE, BlockId, ErrorKind, Partition, TenantId};
 use vivace_runtime::{ReadinessCheck, caught};
 
 use crate::clock_guard::ClockDoubt;
@@ -25,13 +24,11 @@ use crate::fail_points;
 use crate::failed_blocks::{FailedBlocks, FailureAction};
 use crate::hold::Reviewed;
 use crate::job::JobRunner;
+use crate::notifications::{Notifications, end_of_notifications};
 use crate::notifier::send_notifications;
 use crate::plan::{Job, backlog, batch, plan};
-use crate::rollup_queue::SPANS_MIN;
 use crate::shared::{RETRY_PAUSES, Shared};
 
-/// Bytes of notifications to read at once.
-const NOTIFICATION_BYTES: usize = 64 << 10;
 /// Bounds of the files to delete before a batch of jobs. A new owner deletes all retired files once more, and merges
 /// should not wait for that.
 const DELETED_MIN: usize = 64;
@@ -109,10 +106,16 @@ impl PartitionWork {
     async fn work_until_stopped(mut self) {
         let mut known = None;
         let mut pauses = RETRY_PAUSES.build();
-        let mut notifications = Notifications { partition: self.partition, reader: None };
+        let mut notifications = Notifications::new(self.partition);
         while !self.stop.is_cancelled() {
             let seen = end_of_notifications(&self.shared, self.partition).await;
-            let worked = Box::pin(caught(self.work(known.take()))).await;
+            let shared = Arc::clone(&self.shared);
+            let mut is_announced = false;
+            let worked = tokio::select! {
+                biased;
+                worked = Box::pin(caught(self.work(known.take()))) => worked,
+                never = Box::pin(notifications.follow(&shared, seen, &mut is_announced)) => match never {},
+            };
             let worked = worked.unwrap_or_else(|panicked| Err(vec![JobFailure::without_blocks(panicked)]));
             let stop = self.stop.clone();
             match worked {
@@ -124,7 +127,7 @@ impl PartitionWork {
                     if let Some(seen) = seen {
                         self.shared.commits.note(self.partition, seen);
                     }
-                    let pause = self.shared.config.look_every;
+                    let pause = if is_announced { Duration::ZERO } else { self.shared.config.look_every };
                     tokio::select! {
                         biased;
                         () = stop.cancelled() => {}
@@ -161,7 +164,7 @@ impl PartitionWork {
             let busy = jobs.iter().flat_map(Job::blocks).map(|block| block.id).collect();
             self.planned.send_replace(Some(Arc::new(PlannedState { state: state.clone(), busy })));
             if !self.stop.is_cancelled() {
-                self.shared.count_queue.publish(&state);
+                self.shared.count_queue.publish(&state, self.shared.dependencies.clock.now());
             }
 
             // Without this check, each retry would merge in vain.
@@ -206,7 +209,7 @@ impl PartitionWork {
             }
             // Queries scan the whole time of a compaction that dropped spans, until the counts have followed.
             if self.shared.metrics().duplicates.get() > duplicates && !self.stop.is_cancelled() {
-                self.shared.count_queue.publish(&state);
+                self.shared.count_queue.publish(&state, self.shared.dependencies.clock.now());
                 self.shared.count_queue.hurry();
             }
             // The next plan is without blocks that are too new.
@@ -221,7 +224,7 @@ impl PartitionWork {
         if self.shared.config.digests_enabled {
             let inputs = jobs
                 .iter()
-                .filter(|job| job.spans_in_all_partitions() >= SPANS_MIN)
+                .filter(|job| job.spans_in_all_partitions() >= BUSY_SPANS_PER_MINUTE)
                 .flat_map(Job::blocks)
                 .cloned()
                 .collect();
@@ -399,48 +402,4 @@ impl PartitionWork {
         }
         self.shared.metrics().set_refused(partition, self.refused);
     }
-}
-
-/// Reads the notifications about new ledger entries. They only save time.
-#[derive(Debug)]
-struct Notifications {
-    partition: Partition,
-    reader: Option<Box<dyn vivace_log::Reader>>,
-}
-
-impl Notifications {
-    /// Waits for a notification. `seen` is the end of the notifications before the ledger was last read. Cancel-safe.
-    async fn next(&mut self, shared: &Shared, seen: Option<Offset>) {
-        let read = match &mut self.reader {
-            Some(reader) => reader.next(NOTIFICATION_BYTES).await.map(drop),
-            None => self.open(shared, seen).await,
-        };
-        if let Err(error) = read {
-            self.reader = None;
-            miss(self.partition, &error);
-            // The periodic check finds missed entries.
-            std::future::pending::<()>().await;
-        }
-    }
-
-    async fn open(&mut self, shared: &Shared, seen: Option<Offset>) -> Result<(), LogError> {
-        let log = &shared.dependencies.log;
-        let from = match seen {
-            Some(seen) => seen,
-            None => log.watermarks(&shared.topics.ledger, self.partition).await?.end,
-        };
-        let reader = self.reader.insert(log.read(&shared.topics.ledger, self.partition, from).await?);
-        reader.next(NOTIFICATION_BYTES).await.map(drop)
-    }
-}
-
-/// The current end of the notifications.
-async fn end_of_notifications(shared: &Shared, partition: Partition) -> Option<Offset> {
-    let watermarks = shared.dependencies.log.watermarks(&shared.topics.ledger, partition).await;
-    watermarks.inspect_err(|error| miss(partition, error)).ok().map(|watermarks| watermarks.end)
-}
-
-/// Comes at each look while the log is down, which its own health check reports.
-fn miss(partition: Partition, error: &LogError) {
-    debug!(%partition, error = causes(error), "cannot read notifications, checking the ledger periodically");
 }

@@ -13,7 +13,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use tracing::error;
 use vivace_compaction::KeepTraces;
-use vivace_ledger::{BlockMeta, KeptMinutes};
+use vivace_ledger::{BlockMeta, Hint};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
 use vivace_model::span_time::timed_range;
@@ -186,8 +186,8 @@ impl Retention {
     }
 
     /// For how long every trace is kept.
-    pub(crate) fn kept_minutes(&self) -> KeptMinutes {
-        KeptMinutes(self.keep.and_then(|keep| u32::try_from(keep.as_secs() / 60).ok()).unwrap_or(u32::MAX))
+    pub(crate) fn kept_minutes(&self) -> Hint {
+        Hint(self.keep.and_then(|keep| u32::try_from(keep.as_secs() / 60).ok()).unwrap_or(u32::MAX))
     }
 
     /// Whether the whole block is expired.

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
 use vivace_ledger::{BlockMeta, PartitionState};
-use vivace_model::{Partition, TenantId};
+use vivace_model::{Partition, TenantId, UnixNanos, since_sealing};
 
 use crate::Metrics;
 
-/// Fewer spans of a tenant are cheap to scan or recount, and not worth the requests of an add.
-pub(crate) const SPANS_MIN: u64 = 10_000;
+/// Ingesters need less time to seal and store the blocks of a minute.
+const SEALING_MAX: Duration = Duration::from_secs(20);
 /// A merge does not wait longer for the rollups of its inputs.
 const WAIT_MAX: Duration = Duration::from_mins(1);
 
@@ -46,14 +46,19 @@ impl RollupQueue {
         Self { state: Mutex::default(), wake: Notify::new(), metrics }
     }
 
-    pub(crate) fn publish(&self, state: &PartitionState) {
-        let is_new = !self.state.lock().partitions.contains_key(&state.partition());
+    /// A new partition begins the next round early, and so do the blocks with which a minute of busy tenants ends.
+    pub(crate) fn publish(&self, state: &PartitionState, now: UnixNanos) {
+        let known = self.state_of(state.partition());
         let new = Slot { state: state.clone(), digest_backlog: 0, waiting: None };
         self.state.lock().partitions.entry(state.partition()).or_insert(new).state = state.clone();
 
-        if is_new {
+        if known.is_none_or(|known| known.end() < state.end() && since_sealing(now) < SEALING_MAX) {
             self.hurry();
         }
+    }
+
+    pub(crate) fn state_of(&self, partition: Partition) -> Option<PartitionState> {
+        self.state.lock().partitions.get(&partition).map(|slot| slot.state.clone())
     }
 
     pub(crate) fn remove(&self, partition: Partition) {

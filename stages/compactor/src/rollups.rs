@@ -15,21 +15,24 @@ use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 use vivace_digest::{DigestError, DigestFolder};
 use vivace_ledger::{BlockMeta, PartitionState};
-use vivace_model::{Partition, Random, TenantId, UnixNanos, causes};
+use vivace_model::{BUSY_SPANS_PER_MINUTE, Partition, Random, TenantId, UnixNanos, causes};
 use vivace_rollups::{Dependencies, Policy, Progress, RollupFolder, Updater};
 use vivace_runtime::caught;
 
 use self::jobs::JobQueue;
 use crate::Config;
 use crate::retention::{Retention, end_of};
-use crate::rollup_queue::SPANS_MIN;
 use crate::shared::Shared;
 
 /// Bounds of the interval of adds.
 const ROUND_MIN: Duration = Duration::from_millis(100);
 const ROUND_MAX: Duration = Duration::from_secs(30);
-/// An early round waits for this time, so that partitions that were assigned together are counted together.
+/// An early round waits until nothing has hurried it for this time, so that it counts the blocks of all partitions.
 const HURRY_DELAY: Duration = Duration::from_secs(1);
+/// It waits at most so many times.
+const HURRY_DELAYS_MAX: usize = 5;
+/// A day keeps its fine rollups for this time after its end. Late spans hardly change it afterwards.
+const FINE_FOR: Duration = Duration::from_hours(24);
 /// Interval of looking for the folders of tenants that have no blocks, and for obsolete folders.
 const LIST_EVERY: Duration = Duration::from_hours(6);
 /// Blocks of several partitions expire one after the other. So windows are not recounted during the last eighth of
@@ -41,7 +44,7 @@ const EXPIRING_ONE_IN: u32 = 8;
 #[derive(Clone, Copy, Debug)]
 struct Timers {
     round: Duration,
-    /// By default, twice the age of an ingester's block.
+    /// By default, twice the greatest age of an ingester's block.
     quiet: Duration,
     /// How long a few new spans wait.
     patience: Duration,
@@ -105,7 +108,10 @@ impl Turn {
 
         let interval = if let Some(pause) = self.pause {
             pause
-        } else if is_urgent || self.progress.has_more || growth.is_none_or(|spans| spans >= SPANS_MIN) {
+        } else if is_urgent
+            || self.progress.has_more
+            || growth.is_none_or(|spans| spans >= BUSY_SPANS_PER_MINUTE)
+        {
             Duration::ZERO
         } else if self.blocks != self.blocks_at_update {
             timers.patience
@@ -147,6 +153,8 @@ pub(crate) async fn run(shared: &Shared) -> Infallible {
         settle_after: config.settle_after,
         grace: config.grace,
         room: dependencies.room.clone(),
+        provisional_spans_min: Some(BUSY_SPANS_PER_MINUTE),
+        fine_for: Some(FINE_FOR),
         defers_jobs: true,
         head_bytes_max: None,
     };
@@ -174,9 +182,11 @@ async fn run_rounds(mut work: RollupWork<'_>) -> Infallible {
     let mut next_round = Instant::now();
     loop {
         let is_hurried = shared.count_queue.take_hurry();
-        if is_hurried {
+        for _ in (0..HURRY_DELAYS_MAX).filter(|_| is_hurried) {
             tokio::time::sleep(HURRY_DELAY.min(timers.round)).await;
-            shared.count_queue.take_hurry();
+            if !shared.count_queue.take_hurry() {
+                break;
+            }
         }
 
         let is_new_round = is_hurried || Instant::now() >= next_round;

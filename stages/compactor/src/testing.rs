@@ -34,7 +34,8 @@ pub(crate) fn block(number: u64) -> BlockMeta {
         start_min: NOW,
         end_max: NOW,
         created: NOW,
-        kept_minutes: vivace_ledger::KeptMinutes(0),
+        kept_minutes: vivace_ledger::Hint(0),
+        backlog_seconds: vivace_ledger::Hint(0),
     }
 }
 

@@ -210,8 +210,9 @@ impl Distributor {
         intake.config.validate().map_err(DistributorError::Config)?;
         let topics =
             intake.config.external_topics().map_err(|problem| DistributorError::Config(problem.into()))?;
-        let agreement = match exchange.as_ref().filter(|_| intake.multitenancy_enabled) {
-            Some(exchange) => Some(Box::pin(join_agreement(&mut intake, &exchange.topic)).await),
+        let usage_topic = exchange.as_ref().map(|exchange| &exchange.topic).or(layout_topic.as_ref());
+        let agreement = match usage_topic.filter(|_| intake.multitenancy_enabled) {
+            Some(topic) => Some(Box::pin(join_agreement(&mut intake, topic)).await),
             None => None,
         };
         let layout_topic = layout_topic.map(|name| LayoutTopic { name, is_shared: exchange.is_some() });

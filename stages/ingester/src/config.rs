@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use vivace_model::{ByteSize, SettingError, settings};
 
+const BLOCK_AGE_MAX: Duration = Duration::from_mins(2);
+
 settings! {
     /// Settings of the ingester.
     pub struct Config: "VIVACE_INGESTER_" {
@@ -14,8 +16,8 @@ settings! {
         /// Seal a partition's open blocks at this size. After a crash, they take about a second to read again.
         #[unit = "spans"]
         rows_max: usize = 150_000,
-        /// Seal a partition's open blocks at this age.
-        block_age_max: Duration = Duration::from_mins(2),
+        /// Seal a partition's open blocks at this age. Unless it is raised, busy tenants are sealed each minute.
+        block_age_max: Duration = BLOCK_AGE_MAX,
         /// Memory for the spans of all partitions. Near the limit, blocks are sealed early; at it, fetching pauses.
         /// Unless it is set, it grows to a third of the container's limit or of `VIVACE_MEMORY_LIMIT`.
         memory_bytes_max: ByteSize = ByteSize::mib(384),
@@ -34,6 +36,11 @@ settings! {
 }
 
 impl Config {
+    /// Whoever has raised the age wants fewer blocks, also of busy tenants.
+    pub(crate) fn seals_by_minute(&self) -> bool {
+        self.block_age_max <= BLOCK_AGE_MAX
+    }
+
     /// Checks rules that types do not express.
     ///
     /// # Errors

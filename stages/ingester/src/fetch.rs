@@ -19,7 +19,7 @@ use vivace_block_builder::{
 use vivace_disk::SealRequests;
 use vivace_ledger::PartitionState;
 use vivace_log::{LogError, Reader, Record};
-use vivace_model::{ErrorKind, Partition, backoff};
+use vivace_model::{BUSY_SPANS_PER_MINUTE, ErrorKind, Partition, backoff, since_sealing};
 
 use crate::duplicates::Duplicates;
 use crate::fail_points;
@@ -39,6 +39,7 @@ const TENANTS_MAX: usize = 1000;
 /// Up to this much is decoded on the async thread, mostly in half a millisecond. Changing threads twice for each
 /// few records would take a large part of their time.
 const IN_PLACE_BYTES_MAX: usize = 256 << 10;
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// Why fetching ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,13 +194,11 @@ impl Fetcher {
         }
     }
 
-    /// The next deadline: the age limit of the open segment, or an eviction.
+    /// The next deadline: the age limit of the open segment, the time to seal busy tenants, or an eviction.
     fn deadline(&self, cause: Option<SealCause>) -> Option<Instant> {
         let age_max = self.shared.config.block_age_max;
-        let age = match cause {
-            Some(_) => None,
-            None => self.buffer.open().content.read().opened.map(|opened| opened + age_max),
-        };
+        let opened = self.buffer.open().content.read().opened.filter(|_| cause.is_none());
+        let age = opened.map(|opened| (opened + age_max).min(Instant::now() + MINUTE - self.since_sealing()));
         let retention = self.buffer.evict_at(self.shared.config.recent_retention);
         age.into_iter().chain(retention).min()
     }
@@ -229,11 +228,25 @@ impl Fetcher {
             Some(SealCause::Disk)
         } else if self.flush_requests.newest().is_some_and(|requested| opened < requested) {
             Some(SealCause::Command)
-        } else if opened.elapsed() >= self.shared.config.block_age_max {
+        } else if opened.elapsed() >= self.shared.config.block_age_max
+            || self.has_ended_minute(&content, opened)
+        {
             Some(SealCause::Age)
         } else {
             None
         }
+    }
+
+    /// Whether the open segment has a busy tenant, and was opened before these were last due to be sealed.
+    fn has_ended_minute(&self, content: &Content, opened: Instant) -> bool {
+        let minutes = opened.elapsed().div_duration_f64(MINUTE);
+        self.shared.config.seals_by_minute()
+            && opened.elapsed() > self.since_sealing()
+            && content.largest_tenant_spans() as f64 >= BUSY_SPANS_PER_MINUTE as f64 * minutes
+    }
+
+    fn since_sealing(&self) -> Duration {
+        since_sealing(self.shared.dependencies.clock.now())
     }
 
     /// How many more records the open segment may take.

@@ -26,7 +26,7 @@ const DECODED_TIMES: usize = 3;
 const WAIT: Duration = Duration::from_secs(10);
 
 /// Memory pressure, by what cannot be evicted. Listed segments do not count: they are a cache, which may fill the
-/// budget. Without them, the running rollups of queriers have to decode the log again.
+/// budget. Without them, queries with an older View have to decode the log again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pressure {
     /// There is room.

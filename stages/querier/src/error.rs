@@ -5,7 +5,6 @@ use std::time::Duration;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use vivace_block::BlockError;
-use vivace_digest::DigestError;
 use vivace_job::InvalidJob;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
@@ -38,12 +37,6 @@ pub enum JobError {
         /// What the owner said.
         message: String,
     },
-    /// A source of recent data had to do without the log's end, the bucket or its topic, so nothing is counted from it.
-    #[error("the recent data of partition {partition} may lack spans, or have some twice")]
-    Uncertain {
-        /// The partition whose recent data was read.
-        partition: Partition,
-    },
     /// A block cannot be read.
     #[error("failed to read block {path}")]
     Block {
@@ -74,9 +67,6 @@ pub enum JobError {
     /// The columns of recent data cannot be read.
     #[error("columns of recent data cannot be read: {0}")]
     Recent(String),
-    /// The spans of a tail cannot be counted.
-    #[error("failed to count spans")]
-    Counting(#[source] DigestError),
     /// The search needs more recent data than allowed.
     #[error(
         "the search needs more than {bytes_max} bytes of recent data (VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX): narrow its time or its conditions"
@@ -155,11 +145,10 @@ impl JobError {
             Self::Memory(short) => short.kind(),
             Self::Search(source) => source.kind(),
             Self::Recent(_) | Self::Panicked { .. } => ErrorKind::Corrupt,
-            Self::BlockGone { .. } | Self::NoBoundary { .. } | Self::Uncertain { .. } => ErrorKind::Fenced,
+            Self::BlockGone { .. } | Self::NoBoundary { .. } => ErrorKind::Fenced,
             Self::Block { source, .. } => source.kind(),
             Self::Log { source, .. } => source.kind(),
             Self::Busy
-            | Self::Counting(_)
             | Self::TooManyIds
             | Self::Waited(_)
             | Self::NoEnd { .. }

@@ -5,7 +5,6 @@
 
 mod search_answer;
 mod search_job;
-mod tail_job;
 mod trace_job;
 
 pub(crate) use self::search_answer::SearchAnswer;

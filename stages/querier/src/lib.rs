@@ -48,7 +48,6 @@ mod querier;
 mod read_budget;
 mod recent;
 mod recent_rows;
-mod running_tails;
 mod search;
 #[cfg(test)]
 mod tests;

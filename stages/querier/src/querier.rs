@@ -141,7 +141,6 @@ impl Querier {
     ) -> BoxFuture<'static, Result<(), std::convert::Infallible>> {
         Box::pin(async move {
             let RecentSources { owners, log, follower, .. } = &self.0.recent;
-            let running_tails = &self.0.search_jobs.running_tails;
             let follow = owners.follow(log, &self.0.owners_topic, &shutdown);
             let announce = async {
                 owners.loaded().await;
@@ -151,7 +150,7 @@ impl Querier {
                 tokio::select! {
                     biased;
                     () = shutdown.cancelled() => {}
-                    ((), (), ()) = async { tokio::join!(announce, follower.expire(), running_tails.expire()) } => {}
+                    ((), ()) = async { tokio::join!(announce, follower.expire()) } => {}
                 }
             };
 

@@ -5,7 +5,6 @@
 //! | each span once: metrics, tags | one batch, which is searched as it arrives | `search_arriving` |
 //! | spans again, for summaries | all, which are searched with the blocks | `search_kept` |
 //! | full traces | all, or else all `compressed`, and one share of the traces after the other | `search_full_traces` |
-//! | to count the tail | the traces with a span to count | `stretches` |
 //!
 //! `query` asks for the rows and decodes them; `sinks` has what is done with each batch.
 //! Does not own: where the rows come from (`recent`), searching them (`search`).
@@ -13,7 +12,6 @@
 mod compressed;
 mod query;
 mod sinks;
-mod stretches;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +27,6 @@ use vivace_traceql_evaluation::{PlanKind, ScanPlan};
 use self::compressed::{KeepShare, ShareRows, halves};
 use self::query::RowsQuery;
 use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
-pub(crate) use self::stretches::{ReadStretch, StretchReader, StretchRows};
 use crate::JobError;
 use crate::recent::{RecentAnswer, RecentCaveats, RecentSources, RecentStart};
 use crate::search::{Block, Search, SearchState};

@@ -4,6 +4,7 @@
 mod access;
 mod answers;
 mod api;
+mod as_of;
 mod counting;
 mod damage;
 mod diffs;
@@ -34,7 +35,6 @@ mod samples;
 mod search_traces;
 mod shuffle_sharding;
 mod slowest;
-mod snapshots;
 mod streaming;
 mod subjobs;
 mod tag_lookups;

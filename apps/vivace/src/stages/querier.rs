@@ -74,8 +74,6 @@ fn demands(settings: &Settings) -> Vec<Demand> {
     vec![
         demand(Part::Caches, caches, "VIVACE_BLOCK_READER_*_CACHE_BYTES", Claim::Elastic),
         demand(Part::Tail, tail, "VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX", Claim::Elastic),
-        // Running rollups grow with the series of the tenants, which no setting describes.
-        demand(Part::Tail, ByteSize(u64::MAX), LIMIT, Claim::Spare),
         demand(Part::Decode, decode, "VIVACE_QUERIER_JOB_BYTES_MAX", Claim::Elastic),
         demand(Part::Groups, GROUPS, LIMIT, Claim::Elastic),
         demand(Part::Answers, ANSWERS, LIMIT, Claim::Elastic),

@@ -45,7 +45,7 @@ fn files_in(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-fn only_block(folder: &Path) -> PathBuf {
+pub(crate) fn only_block(folder: &Path) -> PathBuf {
     let mut blocks = files_in(folder);
     blocks.retain(|path| path.extension().is_some_and(|ending| ending == "parquet"));
     assert_eq!(blocks.len(), 1, "{blocks:?}");

@@ -30,6 +30,7 @@ mod resent;
 mod retention;
 mod running;
 mod secrets;
+mod small_tenants;
 mod start;
 mod status;
 mod terminal;

@@ -216,7 +216,7 @@ test("it asks for whole minutes, accepts older counts, and says quietly how old 
   await expect(page.getByRole("contentinfo")).toContainText("Counted as of Jan 2, 15:30:07.");
   await expectAccessible(page);
   await expect(page.locator("[data-state=partial]")).toHaveCount(0);
-  expect(asked.get("maxAge")).toBe("30s");
+  expect(asked.get("maxAge")).toBe("2m");
   expect(BigInt(String(asked.get("start"))) % 60_000_000_000n).toBe(0n);
 
   await page.getByRole("link", { name: "Status", exact: true }).click();
@@ -232,6 +232,10 @@ test("a refresh does not repeat what was slow to answer", async ({ page, demo })
     ["/api/changes", "/api/explain"].map((path) => asked.filter((it) => it === path).length);
   const release = await holdBack(page, "explain");
   await page.goto(demo.server.url);
+  const explainAll = page.getByRole("button", { name: "Explain all" });
+  await expect(explainAll).toBeVisible();
+  expect(times()).toEqual([1, 0]);
+  await explainAll.click();
   await expect.poll(times).toEqual([1, 1]);
   await page.clock.runFor(1000);
   release();

@@ -119,7 +119,9 @@ impl<'a> Deployment<'a> {
 
     /// The requests that Vivace's processes have made to the store so far.
     pub(super) async fn store_requests(&self) -> Result<u64> {
-        let Processes::Stages { pods, .. } = &self.processes else { return metric(&self.api, STORE_REQUESTS).await };
+        let Processes::Stages { pods, .. } = &self.processes else {
+            return metric(&self.api, STORE_REQUESTS).await;
+        };
         let mut requests = 0;
         for (_, pod) in pods {
             requests += metric(&pod.vivace.client(), STORE_REQUESTS).await?;

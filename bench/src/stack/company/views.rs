@@ -26,7 +26,6 @@ pub(super) fn start_page() -> Vec<Query> {
             "metrics/breakdown?by=service&by=operation&limit=200&totals=true&sample=true",
             Some(first_requests),
         ),
-        accepting_age(START_PAGE, "/api/explain?", Some("{ nestedSetParent < 0 }")),
         accepting_age(START_PAGE, "/api/metrics/environments?", None),
     ]
 }

@@ -12,12 +12,11 @@ use crate::stack::table::Row;
 /// The fault begins this many seconds before the benchmark does.
 pub(super) const FAULT_AGE: u64 = 2 * MINUTE;
 
-const TAIL_COUNTS: &str = "vivace_query_frontend_tail_counts_total";
 const FAILURES: &str = "vivace_incidents_look_failures_total";
 
 impl Run<'_> {
     pub(super) async fn watch(&mut self) -> Result<()> {
-        // While the compactor still counts the past, the watcher has to count the tail itself.
+        // While the compactor still counts the past, the watcher has to scan it.
         self.deployment.wait_idle().await?;
         self.send_until(now(), self.company.rate).await?;
 
@@ -53,7 +52,6 @@ impl Run<'_> {
     /// Nobody else asks, so the processor time of the query-frontend and the querier is that of the watcher,
     /// and what they take when idle. A steady state has no failed rounds.
     async fn measure_rounds(&mut self, name: &str, minutes: u64) -> Result<()> {
-        let tail_counts_before = metric(&self.deployment.api, TAIL_COUNTS).await?;
         let failures_before = metric(&self.deployment.api, FAILURES).await?;
         let cpu_before = self.deployment.reading_cpu_seconds()?;
         let began = Instant::now();
@@ -62,11 +60,6 @@ impl Run<'_> {
         let cpu_seconds = self.deployment.reading_cpu_seconds()? - cpu_before;
         let cells = vec![
             ("% of a core", 100.0 * cpu_seconds / began.elapsed().as_secs_f64(), 1),
-            (
-                "counts of the tail",
-                (metric(&self.deployment.api, TAIL_COUNTS).await? - tail_counts_before) as f64,
-                0,
-            ),
             ("failed rounds", (metric(&self.deployment.api, FAILURES).await? - failures_before) as f64, 0),
         ];
         self.tables

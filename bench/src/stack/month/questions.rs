@@ -221,47 +221,46 @@ fn pages() -> Vec<Question> {
     let get = |path| Request::new(path, None);
     let page = |name, path| Question { check: Check::None, ..question(name, path, None, Aim::Page) };
 
-    let environments = get("/api/metrics/environments?maxAge=30s");
+    let environments = get("/api/metrics/environments?maxAge=2m");
     let service_names = Request {
         seconds_max: HOUR_SECONDS,
         ..get("/api/v2/search/tag/resource.service.name/values?limit=500")
     };
     let queues =
-        Request { seconds_max: 15 * 60, ..Request::new("/api/metrics/query?maxAge=30s", Some(QUEUES)) };
+        Request { seconds_max: 15 * 60, ..Request::new("/api/metrics/query?maxAge=2m", Some(QUEUES)) };
 
     let start_page = Question {
         beside: vec![
-            get("/api/metrics/errors?extrapolate=true&limit=100&sample=true&maxAge=30s"),
+            get("/api/metrics/errors?extrapolate=true&limit=100&sample=true&maxAge=2m"),
             Request::new(
-                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true&maxAge=30s",
+                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true&maxAge=2m",
                 Some(FIRST_REQUESTS),
             ),
-            Request::new("/api/explain?maxAge=30s", Some("{ nestedSetParent < 0 }")),
             environments.clone(),
         ],
         after: vec![service_names.clone()],
-        ..page("the start page", "/api/changes?extrapolate=true&maxAge=30s")
+        ..page("the start page", "/api/changes?extrapolate=true&maxAge=2m")
     };
     let service_page = Question {
         beside: vec![
-            get("/api/metrics/errors?service=team0-tier2&extrapolate=true&limit=100&sample=true&maxAge=30s"),
+            get("/api/metrics/errors?service=team0-tier2&extrapolate=true&limit=100&sample=true&maxAge=2m"),
             get(
-                "/api/metrics/service-map?extrapolate=true&quiet=true&sample=true&service=team0-tier2&maxAge=30s",
+                "/api/metrics/service-map?extrapolate=true&quiet=true&sample=true&service=team0-tier2&maxAge=2m",
             ),
             environments,
         ],
         after: vec![
-            get("/api/metrics/heatmap?service=team0-tier2&sample=true&maxAge=30s"),
+            get("/api/metrics/heatmap?service=team0-tier2&sample=true&maxAge=2m"),
             get("/api/metrics/breakdown?extrapolate=true&service=team0-tier2&by=operation&limit=15\
-                 &sample=true&maxAge=30s"),
+                 &sample=true&maxAge=2m"),
             service_names,
             queues,
         ],
-        ..page("a service's page", "/api/changes?extrapolate=true&service=team0-tier2&maxAge=30s")
+        ..page("a service's page", "/api/changes?extrapolate=true&service=team0-tier2&maxAge=2m")
     };
     let without_incidents = Question {
         name: "the start page without incidents".to_owned(),
-        request: get("/api/metrics/services?extrapolate=true&step=6h&maxAge=30s"),
+        request: get("/api/metrics/services?extrapolate=true&step=6h&maxAge=2m"),
         ..start_page.clone()
     };
     vec![of_last_hour(&start_page), start_page, without_incidents, of_last_hour(&service_page), service_page]

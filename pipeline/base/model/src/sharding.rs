@@ -51,6 +51,12 @@ impl Sharding {
         Self { partition_count, shard_size: 0 }
     }
 
+    /// The number of partitions over which traces are hashed; 0 if it is unknown.
+    #[must_use]
+    pub const fn partitions(&self) -> u32 {
+        if self.shard_size == 0 { self.partition_count } else { self.shard_size }
+    }
+
     /// The partition of a trace; none if the sharding is unknown.
     #[must_use]
     pub fn partition_of(&self, tenant: &TenantId, trace_id: &TraceId) -> Option<Partition> {

@@ -1,8 +1,14 @@
 //! Decides which spans count towards the duration of their trace. Searches rank traces by start and duration alone, so
-//! the rule reads nothing else.
+//! the rule reads nothing else. It also says which spans are long.
+
+use std::ops::Range;
 
 use crate::UnixNanos;
-use crate::time_units::MILLISECOND;
+use crate::time_units::{DAY, MILLISECOND, MINUTE};
+
+/// The durations of the spans that are judged by their end. Shorter ones count at most a minute early by their start,
+/// and longer ones are errors of clocks.
+pub const LONG_SPAN_NANOS: Range<u64> = MINUTE..7 * DAY;
 
 /// The start that is stored for a part of a Zipkin span without any time, so that searches and retention treat it as
 /// recent. It is the last nanosecond of a millisecond, which no Zipkin client can send: [`is_timed`] recognises it.

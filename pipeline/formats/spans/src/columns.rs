@@ -17,10 +17,8 @@
 //!   chooses the columns, and `batch` builds them, with `fixed`, `dictionaries` and `folded_attributes`, as an
 //!   `encoded_batch`.
 //! - What sealing adds: `row_groups` splits the rows, and a `sealed_block` has the batches.
-//! - `arrival` reads both kinds of block by the order in which their spans came.
 
 mod append;
-mod arrival;
 mod attributes;
 mod batch;
 mod decode_error;
@@ -41,7 +39,6 @@ mod sealed_block;
 mod selection;
 mod used_origins;
 
-pub use self::arrival::{Arrived, TraceSet};
 pub use self::dictionaries::dictionary_column;
 pub(crate) use self::dictionaries::renumber;
 pub use self::encoded_batch::EncodedBatch;

@@ -25,7 +25,7 @@ mod span_groups;
 
 pub use arrow::array::RecordBatch;
 pub use assemble::{ASSEMBLE_COLUMNS, assemble, assemble_trees, with_all_rows};
-pub use columns::{Appended, Arrived, OpenBlock, RejectedSpans, SealedBlock, TraceSet, unfolded};
+pub use columns::{Appended, OpenBlock, RejectedSpans, SealedBlock, unfolded};
 pub use combine::{Combined, TraceCombiner};
 pub use config::BlockConfig;
 pub use duplicates::{BlockFingerprints, ClosedBlock, DuplicateFilter, Original, Originals};

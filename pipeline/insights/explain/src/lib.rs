@@ -59,7 +59,6 @@ use futures::future::BoxFuture;
 use vivace_api::changes::{Change, ChangeKind};
 use vivace_api::explain::{Baseline, Explanation};
 use vivace_incidents::WithDetection;
-use vivace_model::nanos;
 use vivace_model::time_units::MILLISECOND;
 use vivace_query::{Caller, Coverage, Engine, QueryError, QueryResult, Sample, SampleRequest, compute};
 use vivace_summaries::Scope;
@@ -93,23 +92,7 @@ pub async fn explain_about(
     baselines: &[Baseline],
     about: Option<ChangeKind>,
 ) -> Result<QueryResult<Explanation>, QueryError> {
-    let is_shared = baselines.is_empty() && about.is_none() && is_overview(&question);
-    let Some(as_of) = caller.as_of().filter(|_| is_shared) else {
-        return Box::pin(compare_requests(engine, caller, question, baselines, about)).await;
-    };
-
-    // All viewers of a snapshot share the answer. Their ranges end with it, but their starts move on meanwhile.
-    let range = question.range.clone();
-    let start_unit = if range.end >= as_of { nanos(Caller::AGE_MAX) } else { 1 };
-    let start = range.start.0 / start_unit * start_unit;
-    let name = format!("explain {as_of:?} {start} {:?} {}", range.end.min(as_of), question.requests.text());
-
-    let find = |part: Scope| async move {
-        let answer = Box::pin(compare_requests(engine, &part.caller, question, &[], None)).await?;
-        Ok(part.note(answer))
-    };
-    let recall = |scope: Scope| async move { scope.remembering(&name, find).await };
-    Scope::new(engine, caller, range).run("explain", recall).await
+    Box::pin(compare_requests(engine, caller, question, baselines, about)).await
 }
 
 /// Explains a change by the parameters that it has for this. The watcher of incidents calls it for its messages.

@@ -91,7 +91,7 @@ async fn explain(request: ApiRequest, params: ExplainRequest) -> Result<Reply<Ex
     let ApiRequest { api, caller, .. } = &request;
     let now = api.now();
     let mut range = params.window.range.at(now)?;
-    let caller = &api.engine.with_snapshot(&caller.with_max_age(params.window.max_age?), &range).await?;
+    let caller = &api.engine.with_as_of(&caller.with_max_age(params.window.max_age?), &range).await?;
 
     // The future has no requests, which would look like a silence.
     let present = caller.as_of().unwrap_or(now);

@@ -46,6 +46,13 @@ pub fn newest_minute(now: UnixNanos) -> Minute {
     minute_of(now.before(EVALUATION_DELAY).0)
 }
 
+/// The same caller, who accepts any answer that has all of the newest window.
+#[must_use]
+pub fn caller_at(caller: &Caller, now: UnixNanos) -> Caller {
+    // The query asks the clock a moment later, so its oldest answer is younger still.
+    caller.with_max_age(now.since(UnixNanos(nanos_of(newest_minute(now)))))
+}
+
 /// Evaluates the minutes that an alert has not seen yet. Also returns the values of the groups that breach.
 pub async fn evaluate(scope: &Scope, mut alert: Alert) -> Result<(Alert, GroupDetails), QueryError> {
     let rule = Rule::parse(&alert.rule)?;
@@ -53,7 +60,9 @@ pub async fn evaluate(scope: &Scope, mut alert: Alert) -> Result<(Alert, GroupDe
     let ends = alert.due_ends(&rule, newest_minute(now));
 
     let read = |scope: Scope| Windows::read(scope, &rule, ends.clone());
-    let answer = scope.during(time_of(&ends)).listing().run("alert", read).await?;
+    let mut scope = scope.during(time_of(&ends)).listing();
+    scope.caller = caller_at(&scope.caller, now);
+    let answer = scope.run("alert", read).await?;
     if answer.value.is_partial {
         tracing::warn!(alert = alert.name, warning = answer.warnings.message(), "an alert misses spans");
     }

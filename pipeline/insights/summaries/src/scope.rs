@@ -25,6 +25,8 @@ use crate::timeline::Axis;
 
 /// An optional part of an answer may take the timeout of the query, divided by this.
 const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
+/// SDKs and collectors send in batches, so the spans of this last time are still arriving.
+const EXPORT_DELAY: Duration = Duration::from_secs(15);
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -133,7 +135,7 @@ impl Scope {
         F: Future<Output = Result<T, QueryError>> + Send,
     {
         let admitted = |caller: Caller| async move {
-            let caller = self.engine.with_snapshot(&caller, &self.range).await?;
+            let caller = self.engine.with_as_of(&caller, &self.range).await?;
             self.notes.lock().totals.freshness.as_of = caller.as_of();
 
             let scope = Self { caller, ..self.clone() }.during(self.range.clone());
@@ -218,7 +220,12 @@ impl Scope {
         self.caller.as_of().unwrap_or_else(|| self.engine.now())
     }
 
-    /// Another time, as part of the same answer. It ends with the caller's snapshot, so that rates are not too low.
+    /// The time until which spans have arrived. Rollups trail the clock by more than SDKs need for that.
+    pub fn arrived_until(&self) -> UnixNanos {
+        self.caller.as_of().unwrap_or_else(|| self.engine.now().before(EXPORT_DELAY))
+    }
+
+    /// Another time, as part of the same answer. It ends with the time of the answer, so that rates are not too low.
     #[must_use]
     pub fn during(&self, mut range: Range<UnixNanos>) -> Self {
         if let Some(as_of) = self.caller.as_of().filter(|as_of| range.start < *as_of) {

@@ -3,7 +3,7 @@
 use vivace_model::scan::TimeRange;
 use vivace_proto::internal::{
     CountsJob, DigestLookup, NamedTrace, OutOfRangeBlocks, RareTraces, RecentSource, RowGroupPicks,
-    ScanBlock, Search, Sources, StartWindow, StoredSamples, TailJob, TraceSubset,
+    ScanBlock, Search, Sources, StartWindow, StoredSamples, TraceSubset,
 };
 
 /// A part of a search, which one querier runs.
@@ -28,8 +28,6 @@ pub enum Task {
     Fetch(TraceFetch),
     /// Draws traces for a sample from some row groups.
     Draw(Draw),
-    /// Counts the spans that rollup files lack into a file of their own.
-    Tail(TailJob),
     /// Asks the indexes of these digests which row groups have to be scanned.
     Lookup(Vec<DigestLookup>),
     /// Estimates series from the stored samples of digests.
@@ -124,7 +122,7 @@ impl Task {
             | Self::FullTraces(FullTraceScan { sources, .. })
             | Self::Fetch(TraceFetch { sources, .. }) => &sources.blocks,
             Self::Subjob(Subjob { blocks, .. }) | Self::Draw(Draw { blocks, .. }) => blocks,
-            Self::Tail(_) | Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) => &[],
+            Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) => &[],
         }
     }
 
@@ -135,12 +133,7 @@ impl Task {
             Self::Spans(sources)
             | Self::FullTraces(FullTraceScan { sources, .. })
             | Self::Fetch(TraceFetch { sources, .. }) => sources.recent,
-            Self::Subjob(_)
-            | Self::Draw(_)
-            | Self::Tail(_)
-            | Self::Lookup(_)
-            | Self::Samples(_)
-            | Self::Rollups(_) => None,
+            Self::Subjob(_) | Self::Draw(_) | Self::Lookup(_) | Self::Samples(_) | Self::Rollups(_) => None,
         }
     }
 }

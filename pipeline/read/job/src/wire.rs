@@ -57,7 +57,6 @@ impl Task {
             Self::Draw(Draw { blocks, picks }) => {
                 TaskMessage::Draw(internal::Draw { blocks, picks: Some(picks) })
             }
-            Self::Tail(tail) => TaskMessage::Tail(tail),
             Self::Lookup(digests) => TaskMessage::Lookup(DigestLookups { digests }),
             Self::Samples(scan) => TaskMessage::Samples(internal::SampleScan {
                 samples: Some(scan.samples),
@@ -92,7 +91,6 @@ impl Task {
             TaskMessage::Draw(draw) => {
                 Self::Draw(Draw { blocks: draw.blocks, picks: draw.picks.ok_or(InvalidJob("picks"))? })
             }
-            TaskMessage::Tail(tail) => Self::Tail(tail),
             TaskMessage::Lookup(lookups) => Self::Lookup(lookups.digests),
             TaskMessage::Samples(scan) => Self::Samples(SampleScan {
                 samples: scan.samples.ok_or(InvalidJob("samples"))?,
@@ -182,8 +180,7 @@ impl JobOutcome {
             | Found::Tags(_)
             | Found::Rows(_)
             | Found::Drawn(_)
-            | Found::Spans(_)
-            | Found::Counts(_) => {
+            | Found::Spans(_) => {
                 self.results.push(part);
             }
         }

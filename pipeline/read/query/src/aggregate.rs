@@ -4,8 +4,9 @@
 //! request: groupings ─► passes: masked metrics queries ─► jobs: tables ─► groups: stats by labels and interval
 //! ```
 //!
-//! `parts` runs aggregates with more groups than a job returns.
+//! `parts` runs aggregates with more groups than a job returns, and `by_end` those that count long spans at their end.
 
+mod by_end;
 mod groups;
 mod parts;
 mod passes;
@@ -38,7 +39,13 @@ impl Engine {
     ) -> Result<QueryResult<Groups>, QueryError> {
         check_metrics_range(&aggregate.range, &self.settings_for(caller))?;
 
-        let run = |caller| async move { self.groups_of(&caller, aggregate).await };
+        let run = |caller| async move {
+            // The remote source knows no end times.
+            if aggregate.by_end && !self.asks_remote(&caller, UnixNanos(aggregate.time().start)) {
+                return self.groups_by_end(&caller, aggregate).await;
+            }
+            self.groups_of(&caller, aggregate).await
+        };
         self.as_one_query(caller, "aggregate", run).await
     }
 
@@ -52,6 +59,15 @@ impl Engine {
             }
         }
         Ok(true)
+    }
+
+    /// Before this time, an aggregate by the minute may have to scan, because rollups have only longer periods.
+    pub async fn coarse_until(&self, caller: &Caller) -> UnixNanos {
+        let mut until = UnixNanos(0);
+        for tenant in caller.tenants().iter().filter(|_| self.config.digests_enabled) {
+            until = until.max(self.counts.catalog(&self.views, tenant).await.coarse_until());
+        }
+        until
     }
 
     /// Counts the spans by each value of each of their own attributes. `sample` is as the hint `sample=true`.

@@ -13,7 +13,6 @@ use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Query};
 use vivace_traceql_syntax::compile_bytes;
 
 use crate::plan_report::DryRun;
-use crate::view::Snapshot;
 use crate::{ParsedQuery, QueryError};
 
 /// The sender of a query. Cheap to clone.
@@ -30,10 +29,10 @@ pub struct Caller {
     pub(crate) deadline: Option<Deadline>,
     /// Set while a query is only planned.
     pub(crate) dry_run: Option<Arc<DryRun>>,
-    /// How old the snapshot may be that each query takes.
+    /// How old the answer to each query may be.
     pub(crate) max_age: Duration,
-    /// The snapshot that all its queries use.
-    pub(crate) snapshot: Option<Arc<Snapshot>>,
+    /// The time of the answers to all its queries.
+    pub(crate) as_of: Option<UnixNanos>,
 }
 
 /// When a query began, and how long it may take.
@@ -50,8 +49,8 @@ pub(crate) struct Restricted {
 }
 
 impl Caller {
-    /// The age that an answer from a snapshot may have.
-    pub const AGE_MAX: Duration = Duration::from_secs(30);
+    /// No answer is older, whatever its caller accepts. The rollups of a busy tenant are 35 to 95 seconds old.
+    pub const AGE_MAX: Duration = Duration::from_mins(2);
 
     /// A caller who reads these distinct tenants, and sees the spans that match the mask; without one, all spans.
     pub fn new(tenants: Vec<TenantId>, mask: Option<Arc<VisibleSpans>>) -> Self {
@@ -63,30 +62,21 @@ impl Caller {
             deadline: None,
             dry_run: None,
             max_age: Duration::ZERO,
-            snapshot: None,
+            as_of: None,
         }
     }
 
-    /// The same caller, who accepts answers of this age. Below [`Self::AGE_MAX`], they have all acknowledged spans.
+    /// The same caller, who accepts answers of this age.
     #[must_use]
     pub fn with_max_age(&self, max_age: Duration) -> Self {
         // The plan that a caller with a mask sees must follow from its request alone.
         let hides_data = self.is_dry_run() && self.is_masked();
-        Self { max_age: if hides_data { Duration::ZERO } else { max_age }, ..self.clone() }
+        Self { max_age: if hides_data { Duration::ZERO } else { max_age.min(Self::AGE_MAX) }, ..self.clone() }
     }
 
-    pub(crate) fn accepts_snapshot(&self) -> bool {
-        self.max_age >= Self::AGE_MAX
-    }
-
-    /// The time of the snapshot that [`Engine::with_snapshot`](crate::Engine::with_snapshot) has given it.
-    pub fn as_of(&self) -> Option<UnixNanos> {
-        self.snapshot.as_ref().map(|snapshot| snapshot.as_of)
-    }
-
-    /// From when on the roles in its snapshot are provisional. They may change when this time moves on.
-    pub fn provisional_since(&self) -> Option<UnixNanos> {
-        self.snapshot.as_ref()?.split
+    /// The time that [`Engine::with_as_of`](crate::Engine::with_as_of) has given it; none if its answers are current.
+    pub const fn as_of(&self) -> Option<UnixNanos> {
+        self.as_of
     }
 
     /// The same caller, answered without the remote source.

@@ -5,7 +5,7 @@
 use std::iter::once;
 use std::time::Duration;
 
-use vivace_ledger::{BlockMeta, KeptMinutes};
+use vivace_ledger::{BlockMeta, Hint};
 use vivace_model::scan::TimeRange;
 use vivace_model::{IndirectSort, RetentionLimits, TenantId, UnixNanos};
 
@@ -123,9 +123,9 @@ impl Engine {
 /// For how long the merge that wrote a block kept every trace; none if that is unknown.
 fn applied_retention(block: &BlockMeta) -> Option<Duration> {
     match block.kept_minutes {
-        KeptMinutes(0) => None,
+        Hint(0) => None,
         // Centuries stand for "for ever".
-        KeptMinutes(minutes) => Some(Duration::from_mins(minutes.into())),
+        Hint(minutes) => Some(Duration::from_mins(minutes.into())),
     }
 }
 

@@ -113,9 +113,9 @@ settings! {
         llm_file: PathBuf = PathBuf::new(),
         /// Use digests (indexes and rollups), which speed up long time ranges.
         digests_enabled: bool = true,
-        /// Size of a tenant's newest blocks from which queries with `maxAge` share one count of the newest spans.
+        /// Size of a tenant's newest blocks from which queries with `maxAge` read only its stored rollups.
         #[unit = "spans"]
-        shared_tail_spans_min: u64 = 50_000,
+        shared_tail_spans_min: u64 = vivace_model::BUSY_SPANS_PER_MINUTE,
         /// Estimate a metrics query or summary that is too long to scan, instead of refusing it.
         estimate_long_queries: bool = false,
         /// Memory for cached search results of single blocks; 0: no cache.

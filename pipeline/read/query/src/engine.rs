@@ -24,7 +24,6 @@ use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, Queriers};
 use crate::remote::RemoteSource;
 use crate::view::damage::Damage;
-use crate::view::snapshot::Snapshots;
 use crate::view::{Catalogs, RollupCatalogs, UnrecordedLosses, Views};
 use crate::{Caller, Config, Metrics};
 
@@ -41,7 +40,6 @@ pub struct Engine {
     pub(crate) catalogs: Catalogs,
     pub(crate) counts: RollupCatalogs,
     pub(crate) saved: SavedStore,
-    pub(crate) snapshots: Snapshots,
     pub(crate) dispatcher: Dispatcher,
     pub(crate) damage: Damage,
     /// Up to which time the disk limit has deleted spans of each tenant.
@@ -113,7 +111,6 @@ impl Engine {
             memos: CountedCache::new(&memory, MEMO_BYTES_MAX, |key, memo| key.len() + memo.len()),
             memo_turns: (0..MEMO_TURNS).map(|_| Mutex::new(())).collect(),
             deletions: parking_lot::Mutex::default(),
-            snapshots: Snapshots::new(),
             running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,
             clock: dependencies.clock,
@@ -191,8 +188,8 @@ impl Engine {
         self.damage.blocks.spot_check(&self.views, &self.partitions()).await;
     }
 
-    /// Refreshes the View, the list of queriers and snapshots until shutdown. Ready when the ledger was read and a
-    /// querier is known.
+    /// Refreshes the View and the list of queriers until shutdown. Ready when the ledger was read and a querier is
+    /// known.
     ///
     /// # Errors
     /// None: failures are retried.
@@ -209,7 +206,6 @@ impl Engine {
                 views.follow(&self.log, &self.ledger_topic, self.config.view_refresh, &ready, &shutdown),
                 queriers.follow(&shutdown),
                 shutdown.run_until_cancelled(self.update_readiness(&ready)),
-                shutdown.run_until_cancelled(self.keep_snapshots()),
             );
             Ok(())
         })

@@ -23,6 +23,7 @@
 
 mod admission;
 mod aggregate;
+mod as_of;
 mod cache;
 mod caller;
 mod complete_time;
@@ -52,7 +53,6 @@ mod request;
 mod retain_spans;
 mod sample;
 mod search;
-mod snapshots;
 mod trace;
 mod trace_request;
 mod view;

@@ -7,7 +7,7 @@ use tokio::sync::MutexGuard;
 use vivace_compute::TenantContext;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::view::snapshot::repairs;
+use crate::view::repairs::repairs;
 use crate::{Caller, Engine, QueryError};
 
 impl Engine {

@@ -80,10 +80,6 @@ metrics! {
         pub catalog_reads: Counter,
         /// Requests for catalogs of digests that failed, so that queries read more blocks.
         pub catalog_failures: Counter,
-        /// Counts of a tenant's newest spans, which queries with `maxAge` share.
-        pub tail_counts: Counter,
-        /// Counts of a tenant's newest spans that failed, so that each query scans them.
-        pub tail_count_failures: Counter,
         /// Queries that are being answered.
         pub queries_running: Gauge,
         /// Queriers known.

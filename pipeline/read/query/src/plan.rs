@@ -93,6 +93,7 @@ impl SearchQuery {
             search,
             tree: Arc::new(restricted.query.clone()),
             blocks,
+            ends_since: UnixNanos(0),
             portion: Portion::All,
             days: None,
             full_traces: compiled.needs_full_trace(),

@@ -84,19 +84,14 @@ impl Queriers {
     }
 
     /// The querier for the next attempt of a job. If all are gone, it waits a while for another.
-    async fn choose(
-        &self,
-        affinity: Option<u64>,
-        is_pinned: bool,
-        tried: &[Arc<Member>],
-    ) -> Option<Arc<Member>> {
-        let best = self.best(affinity, is_pinned, tried)?;
+    async fn choose(&self, affinity: Option<u64>, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
+        let best = self.best(affinity, tried)?;
         if !best.is_gone() {
             return Some(best);
         }
 
         self.wait_for_replacement().await;
-        self.best(affinity, is_pinned, tried)
+        self.best(affinity, tried)
     }
 
     async fn wait_for_replacement(&self) {
@@ -119,8 +114,8 @@ impl Queriers {
     }
 
     /// A querier that is not among `tried`; if all were tried, any. Jobs of one `affinity` go to the same, by
-    /// rendezvous hashing with bounded load unless they are pinned; others to the least busy.
-    fn best(&self, affinity: Option<u64>, is_pinned: bool, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
+    /// rendezvous hashing with bounded load; others to the least busy.
+    fn best(&self, affinity: Option<u64>, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
         let members = self.members.read();
         let load_max = load_max(&members);
 
@@ -129,7 +124,7 @@ impl Queriers {
             Penalty {
                 is_gone: member.is_gone(),
                 was_tried: contains(tried, member),
-                is_overloaded: load >= load_max && !is_pinned,
+                is_overloaded: load >= load_max,
                 rank: match affinity {
                     Some(seed) => xxh3_64_with_seed(member.address.as_bytes(), seed),
                     None => load as u64,

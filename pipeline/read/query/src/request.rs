@@ -215,7 +215,7 @@ impl SeriesRequest {
         exemplars.min(EXEMPLARS_MAX)
     }
 
-    /// The hint `max_age=30s`, for clients such as Grafana that cannot send a further parameter.
+    /// The hint `max_age=2m`, for clients such as Grafana that cannot send a further parameter.
     fn max_age(&self) -> Option<Duration> {
         match self.query.ast().hints.iter().find(|(name, _)| name == "max_age")? {
             (_, Literal::Duration(nanos)) => u64::try_from(*nanos).ok().map(Duration::from_nanos),

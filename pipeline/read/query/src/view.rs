@@ -7,14 +7,13 @@ mod catalogs;
 pub(crate) mod damage;
 mod damaged_blocks;
 mod keeper;
+pub(crate) mod repairs;
 mod replan;
 mod rollups;
-pub(crate) mod snapshot;
 mod unrecorded_losses;
 
 pub(crate) use self::catalogs::Catalogs;
 pub(crate) use self::keeper::Views;
 pub(crate) use self::replan::PlannedPartition;
 pub(crate) use self::rollups::{RollupCatalogs, TenantRollups};
-pub(crate) use self::snapshot::Snapshot;
 pub(crate) use self::unrecorded_losses::UnrecordedLosses;

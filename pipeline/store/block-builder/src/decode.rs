@@ -140,6 +140,7 @@ fn decode_record(
     }
     content.changing = false;
     content.end = record.offset.next();
+    content.received = record.timestamp;
     content.opened.get_or_insert_with(Instant::now);
 }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! an ingester decodes ─► RecentBuffers ─┐                               ┌─► trace_answer: OTLP
 //!                                       ├─► RecentStore ─► RecentData ──┤
-//! a querier follows the log ─► Follower ┘                               └─► columns_answer, stretches_answer: Arrow
+//! a querier follows the log ─► Follower ┘                               └─► columns_answer: Arrow
 //! ```
 //!
 //! Owns: validation of requests, the format of answers. Does not own: when an ingester freezes and evicts segments,
@@ -16,7 +16,6 @@ mod error;
 mod follower;
 mod segment_range;
 mod store;
-mod stretches_answer;
 mod trace_answer;
 
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
@@ -116,10 +115,7 @@ impl Recent for RecentData {
         let (budget, cancel) = self.store.budget();
         let tenant = request.search.as_ref().map(|search| search.tenant.clone()).unwrap_or_default();
         let partition = request.partition;
-        let answer = match request.stretches {
-            Some(_) => stretches_answer::answer(self.store.clone(), request, budget).boxed(),
-            None => columns_answer::answer(self.store.clone(), request, budget).boxed(),
-        };
+        let answer = columns_answer::answer(self.store.clone(), request, budget).boxed();
         Ok(self.respond(&metadata, tenant, partition, cancel, answer))
     }
 

@@ -57,8 +57,8 @@ fn seal_segment(segment: &Segment) -> Vec<(TenantId, Arc<SealedBlock>)> {
         fail_points::SEALING.panic_if(content.injected_failures.sealing);
         let rows =
             content.tenants.remove(&tenant).expect("tenants of a frozen segment come and go only here");
-        let (block, records) = rows.seal();
-        content.tenants.insert(tenant.clone(), Rows::Sealed(Arc::clone(&block), records));
+        let block = rows.seal();
+        content.tenants.insert(tenant.clone(), Rows::Sealed(Arc::clone(&block)));
         content.changing = false;
         segment.measure(&content);
         sealed.push((tenant, block));

@@ -11,8 +11,8 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use vivace_ledger::Fingerprint;
 use vivace_log::Record;
-use vivace_model::{Offset, OffsetRange, Sharding, TenantId};
-use vivace_spans::{Appended, Arrived, BlockConfig, DuplicateFilter, OpenBlock, Originals, SealedBlock};
+use vivace_model::{Offset, OffsetRange, Sharding, TenantId, UnixNanos};
+use vivace_spans::{Appended, BlockConfig, DuplicateFilter, OpenBlock, Originals, SealedBlock};
 
 use crate::error::FailedSet;
 use crate::rejected::RejectedRecord;
@@ -23,65 +23,50 @@ pub(crate) enum Rows {
     /// Still growing, or waiting to be sealed.
     Open(Box<OpenRows>),
     /// Sorted.
-    Sealed(Arc<SealedBlock>, FirstRows),
+    Sealed(Arc<SealedBlock>),
 }
 
 /// Spans in the order of their records.
 #[derive(Debug)]
 pub(crate) struct OpenRows {
     pub(crate) block: OpenBlock,
-    records: FirstRows,
-}
-
-/// The offset of each record, and its first row in the open block.
-#[derive(Debug, Default)]
-pub(crate) struct FirstRows(Vec<(Offset, usize)>);
-
-impl FirstRows {
-    /// The rows of the records at these offsets, in a block with this many.
-    fn rows_of(&self, offsets: OffsetRange, rows: usize) -> Range<usize> {
-        let first_row = |from| {
-            let record = self.0.partition_point(|(offset, _)| *offset < from);
-            self.0.get(record).map_or(rows, |(_, row)| *row)
-        };
-        first_row(offsets.start)..first_row(offsets.end)
-    }
-
-    const fn memory_bytes(&self) -> usize {
-        self.0.capacity() * size_of::<(Offset, usize)>()
-    }
+    /// The offset of each record, and its first row in the block.
+    records: Vec<(Offset, usize)>,
 }
 
 impl OpenRows {
     /// The rows of the records at these offsets.
     pub(crate) fn of(&self, offsets: OffsetRange) -> Range<usize> {
-        self.records.rows_of(offsets, self.block.rows())
+        let first_row = |from| {
+            let record = self.records.partition_point(|(offset, _)| *offset < from);
+            self.records.get(record).map_or(self.block.rows(), |(_, row)| *row)
+        };
+        first_row(offsets.start)..first_row(offsets.end)
     }
 }
 
 impl Rows {
     /// Sorts the spans, unless they are sorted. CPU-bound.
-    pub(crate) fn seal(self) -> (Arc<SealedBlock>, FirstRows) {
+    pub(crate) fn seal(self) -> Arc<SealedBlock> {
         match self {
-            Self::Open(rows) => (Arc::new(rows.block.seal()), rows.records),
-            Self::Sealed(block, records) => (block, records),
+            Self::Open(rows) => Arc::new(rows.block.seal()),
+            Self::Sealed(block) => block,
         }
     }
 
-    /// The spans of the records at these offsets.
-    pub(crate) fn arrived(&self, offsets: OffsetRange) -> Arrived<'_> {
+    fn len(&self) -> usize {
         match self {
-            Self::Open(rows) => Arrived::Open(&rows.block, rows.of(offsets)),
-            Self::Sealed(block, records) => {
-                Arrived::Sealed(block, records.rows_of(offsets, block.stats.rows as usize))
-            }
+            Self::Open(rows) => rows.block.rows(),
+            Self::Sealed(block) => block.stats.rows as usize,
         }
     }
 
     fn memory_bytes(&self) -> usize {
         match self {
-            Self::Open(rows) => rows.block.memory_bytes() + rows.records.memory_bytes(),
-            Self::Sealed(block, records) => block.memory_bytes() + records.memory_bytes(),
+            Self::Open(rows) => {
+                rows.block.memory_bytes() + rows.records.capacity() * size_of::<(Offset, usize)>()
+            }
+            Self::Sealed(block) => block.memory_bytes(),
         }
     }
 }
@@ -97,6 +82,8 @@ pub struct Content {
     pub records: usize,
     /// The last of these.
     pub(crate) last_record: Offset,
+    /// The log's timestamp of the last decoded record.
+    pub(crate) received: UnixNanos,
     /// True during a change. A reader that sees it under the lock knows that the change panicked.
     pub(crate) changing: bool,
     /// Steps at which a test makes this segment fail.
@@ -144,11 +131,18 @@ impl Content {
     /// The number of spans.
     #[must_use]
     pub fn rows(&self) -> usize {
-        let rows = self.tenants.values().map(|rows| match rows {
-            Rows::Open(rows) => rows.block.rows(),
-            Rows::Sealed(block, _) => usize::try_from(block.stats.rows).unwrap_or(usize::MAX),
+        self.tenants.values().map(Rows::len).sum()
+    }
+
+    /// The spans of the largest tenant, extrapolated to all partitions over which its traces are hashed.
+    #[must_use]
+    pub fn largest_tenant_spans(&self) -> u64 {
+        let spans = self.tenants.iter().map(|(tenant, rows)| {
+            let shardings = self.shardings.get(tenant).into_iter().flatten();
+            let partitions = shardings.map(|sharding| sharding.partitions()).fold(1, u32::max);
+            rows.len() as u64 * u64::from(partitions)
         });
-        rows.sum()
+        spans.max().unwrap_or(0)
     }
 
     /// The number of tenants that have spans.
@@ -165,13 +159,12 @@ impl Content {
         config: &BlockConfig,
         seen: &mut DuplicateFilter,
     ) -> Appended {
-        let empty =
-            || OpenRows { block: OpenBlock::new(tenant.clone(), config), records: FirstRows::default() };
+        let empty = || OpenRows { block: OpenBlock::new(tenant.clone(), config), records: Vec::new() };
         let rows = self.tenants.entry(tenant.clone()).or_insert_with(|| Rows::Open(Box::new(empty())));
         let Rows::Open(rows) = rows else {
             unreachable!("only the open segment grows, and its blocks are open")
         };
-        rows.records.0.push((record.offset, rows.block.rows()));
+        rows.records.push((record.offset, rows.block.rows()));
         let appended = rows.block.append(&record.value, seen);
         if rows.block.is_empty() {
             self.tenants.remove(tenant);
@@ -198,6 +191,7 @@ impl Segment {
             passed: start,
             records: 0,
             last_record: start,
+            received: UnixNanos(0),
             changing: false,
             injected_failures: InjectedFailures::default(),
             tenants: BTreeMap::new(),

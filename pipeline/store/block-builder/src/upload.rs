@@ -15,9 +15,9 @@ use object_store::{ObjectStoreExt, PutPayload};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
 use vivace_block::write_block_after;
-use vivace_ledger::{BlockMeta, PartitionState, Rejected};
+use vivace_ledger::{BlockMeta, Hint, PartitionState, Rejected};
 use vivace_model::block::BlockDescription;
-use vivace_model::{BlockId, OffsetRange, Partition, Sharding, TenantId, backoff};
+use vivace_model::{BlockId, OffsetRange, Partition, Sharding, TenantId, UnixNanos, backoff};
 use vivace_spans::{BlockFingerprints, SealedBlock};
 
 use crate::builder::BlockBuilder;
@@ -54,7 +54,9 @@ impl SealedSet {
         let Self { segment, offsets, blocks, memory } = self;
         let shardings = segment.content.read().shardings.clone();
         let (partition, incarnation) = (state.partition(), state.incarnation());
-        let origin = Origin { partition, incarnation, offsets, shardings: &shardings, fingerprints };
+        let received = segment.content.read().received;
+        let origin =
+            Origin { partition, incarnation, offsets, received, shardings: &shardings, fingerprints };
         fail_points::ENCODING.panic_if(segment.content.read().injected_failures.encoding);
         let blocks = upload_all(builder, origin, blocks, memory.bytes()).await?;
         fail_points::UPLOADED.pass().await?;
@@ -75,6 +77,8 @@ struct Origin<'a> {
     /// The incarnation of the topic.
     incarnation: u32,
     offsets: OffsetRange,
+    /// The log's timestamp of the last record.
+    received: UnixNanos,
     shardings: &'a BTreeMap<TenantId, BTreeSet<Sharding>>,
     fingerprints: &'a BTreeMap<TenantId, Arc<BlockFingerprints>>,
 }
@@ -107,7 +111,7 @@ async fn encode(
     tenant: TenantId,
     block: Arc<SealedBlock>,
 ) -> Result<(BlockMeta, Bytes), BuildError> {
-    let Origin { partition, incarnation, offsets, shardings, fingerprints } = origin;
+    let Origin { partition, incarnation, offsets, received, shardings, fingerprints } = origin;
     let sharding = shardings
         .get(&tenant)
         .into_iter()
@@ -127,7 +131,10 @@ async fn encode(
     let (file, description) = vivace_compute::run(encode).await;
     let file = file.map_err(|source| BuildError::Block { offsets, source })?;
     let id = BlockId::new(created, builder.random().bytes());
-    let meta = BlockMeta::new(id, incarnation, description, stats, file.len() as u64);
+    let meta = BlockMeta {
+        backlog_seconds: Hint(u32::try_from(created.since(received).as_secs()).unwrap_or(u32::MAX)),
+        ..BlockMeta::new(id, incarnation, description, stats, file.len() as u64)
+    };
     Ok((meta, file))
 }
 

@@ -26,6 +26,7 @@ pub(crate) fn block(hours: u32, bytes: u64) -> BlockMeta {
         start_min: made,
         end_max: made,
         created: made,
-        kept_minutes: vivace_ledger::KeptMinutes(0),
+        kept_minutes: vivace_ledger::Hint(0),
+        backlog_seconds: vivace_ledger::Hint(0),
     }
 }

@@ -43,28 +43,31 @@ pub struct BlockMeta {
     /// When the block was made.
     pub created: UnixNanos,
     /// Its compaction has let no younger trace expire.
-    #[serde(default, skip_serializing_if = "KeptMinutes::is_unknown")]
-    pub kept_minutes: KeptMinutes,
+    #[serde(default, skip_serializing_if = "Hint::is_unknown")]
+    pub kept_minutes: Hint,
+    /// How long before `created` the log has received the last record that its ingester had read.
+    #[serde(default, skip_serializing_if = "Hint::is_unknown")]
+    pub backlog_seconds: Hint,
 }
 
-/// An age in minutes; 0 if it is unknown. Snapshots of release 0.4 lack it even if the entry has it, so blocks that
-/// differ only in it are equal.
+/// A number of a block that is 0 if it is unknown. The snapshots of an earlier release lack it even if the entry has
+/// it, so blocks that differ only in it are equal.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct KeptMinutes(pub u32);
+pub struct Hint(pub u32);
 
-impl KeptMinutes {
+impl Hint {
     const fn is_unknown(&self) -> bool {
         self.0 == 0
     }
 }
 
-impl PartialEq for KeptMinutes {
+impl PartialEq for Hint {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for KeptMinutes {}
+impl Eq for Hint {}
 
 impl BlockMeta {
     /// A block that was written now. `incarnation` is that of the topic, `bytes` the size of the file.
@@ -93,7 +96,8 @@ impl BlockMeta {
             start_min,
             end_max,
             created,
-            kept_minutes: KeptMinutes::default(),
+            kept_minutes: Hint::default(),
+            backlog_seconds: Hint::default(),
         }
     }
 

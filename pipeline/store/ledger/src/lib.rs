@@ -38,7 +38,7 @@ mod violation;
 pub use account::TooManyBlocks;
 pub use append::Appended;
 pub use block_files::delete_files;
-pub use block_meta::{BlockMeta, KeptMinutes, block_path, blocks_readme};
+pub use block_meta::{BlockMeta, Hint, block_path, blocks_readme};
 pub use blocks::{Blocks, Retired, RetiredBlocks};
 pub use chain::{Chain, Remains};
 pub use entry::{Entry, EntryBody, Fingerprint, Proposal, Rejected, Truncation};

@@ -39,7 +39,8 @@ pub(crate) fn block(number: u64, offsets: Range<u64>) -> BlockMeta {
         start_min: UnixNanos(100),
         end_max: UnixNanos(200),
         created: WRITTEN,
-        kept_minutes: crate::KeptMinutes(0),
+        kept_minutes: crate::Hint(0),
+        backlog_seconds: crate::Hint(0),
     }
 }
 

@@ -2,13 +2,15 @@
 //! Owns: what looking for distant spans may cost.
 //! Guarantee: each span is counted once. Its trace is assembled as a search assembles it, unless it exceeds the memory.
 
+mod affected;
 mod distant;
+mod divider;
 mod fragments;
-mod held;
 mod parts;
 mod tally;
+mod trees;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join;
 use vivace_block::{BlockReader, merge_ranges};
@@ -18,18 +20,18 @@ use vivace_model::time_units::SECOND;
 use vivace_model::{Partition, UnixNanos};
 use vivace_traceql_evaluation::joins::{CLOSE_SLACK, PARENT_REACH};
 
-pub use self::distant::Distant;
+pub(crate) use self::distant::Distant;
+pub(crate) use self::divider::Divider;
 use self::fragments::{FoundRowGroup, Fragment, Fragments, Pass};
-pub use self::held::{Held, Hold};
+pub(crate) use self::parts::Part;
 use self::parts::ReadRows;
-pub use self::parts::{Part, Rows};
-pub use self::tally::Report;
 use self::tally::{Limit, OpenTraces, RowTally};
+pub(crate) use self::tally::{PartitionSpans, Provisional, Report};
 use crate::counter::RollupCounter;
 use crate::times::Times;
 
 /// The close children of a span start within this many nanoseconds of it, unless it lasts longer than half of that.
-pub const CONTEXT: u64 = 2 * CLOSE_SLACK.as_secs() * SECOND;
+pub(crate) const CONTEXT: u64 = 2 * CLOSE_SLACK.as_secs() * SECOND;
 
 /// Assembling gets half of the memory, and takes about half of this for each row.
 const BYTES_PER_ASSEMBLED_ROW: usize = 1024;
@@ -40,21 +42,6 @@ const ASSEMBLED_COPIES: usize = 4;
 const UNSAMPLED_TRACES_MAX: usize = 1024;
 const SAMPLED_TRACES: usize = 64;
 
-/// The spans of one partition that are counted, and where the rest of their traces is looked for.
-#[derive(Debug, Default)]
-pub struct PartitionSpans<'a> {
-    /// The oldest first.
-    pub parts: Vec<Part>,
-    /// The row groups of the parts that have starts in these times complete traces, as do those with counted spans.
-    pub context: Times,
-    /// If set, missing parents and the children of long spans are looked for within a day.
-    pub distant: Option<Distant<'a>>,
-    /// In place of that: blocks in which only the missing parents of consumers are looked for.
-    pub senders: Vec<Part>,
-    /// If set, the spans of a trace that waits for more are returned in the report, and not counted.
-    pub hold: Option<Hold>,
-}
-
 /// What a row group has of the traces of a pass.
 struct ReadGroup {
     rows: ReadRows,
@@ -63,31 +50,25 @@ struct ReadGroup {
 
 impl RollupCounter {
     /// Counts spans of one partition. The ids of their traces must fit into its memory.
-    ///
-    /// # Errors
-    /// If a block cannot be read.
-    pub async fn add_partition(
+    pub(crate) async fn add_partition(
         self,
         reader: &BlockReader,
         partition: Partition,
         spans: PartitionSpans<'_>,
     ) -> Result<(Self, Report), DigestError> {
-        let PartitionSpans { parts, context, distant, senders, hold } = spans;
-        let mut fragments = Box::pin(Fragments::find(reader, &parts, &context)).await?;
-        let reach = reach_of(&parts.iter().flat_map(|part| part.counted.ranges()).cloned().collect());
+        let distant = spans.distant;
+        let mut fragments = Box::pin(Fragments::find(reader, &spans.parts, &spans.context)).await?;
+        let reach = reach_of(&spans.parts.iter().flat_map(|part| part.counted.ranges()).cloned().collect());
 
-        let mut tally = Box::new(RowTally::new(self, partition, parts, context));
-        tally.hold = hold;
-        tally.open_traces = (distant.is_some() || !senders.is_empty()).then(OpenTraces::default);
-        tally.opens_only_consumers = distant.is_none();
-        tally = count(tally, &fragments, &fragments.needed_traces()).await?;
+        let mut ids = fragments.needed_traces();
+        if let Provisional::Listed(listed) = &spans.provisional {
+            let traces: BTreeSet<_> = listed.keys().map(|(trace, _)| trace).collect();
+            ids.retain(|id| traces.contains(id));
+        }
 
-        if let Some(open) = tally.open_traces.take() {
-            if let Some(distant) = distant {
-                tally.unfollowed = Box::pin(follow(&mut fragments, reader, distant, &open, &reach)).await?;
-            } else if !open.of_consumers.is_empty() {
-                Box::pin(fragments.add_distant(reader, &senders)).await?;
-            }
+        let mut tally = count(Box::new(RowTally::new(self, partition, spans)), &fragments, &ids).await?;
+        if let Some((open, distant)) = tally.open_traces.take().zip(distant) {
+            tally.unfollowed = Box::pin(follow(&mut fragments, reader, distant, &open, &reach)).await?;
             let ids = [open.long, open.of_consumers, open.others].concat();
             tally = count(tally, &fragments, &ids).await?;
         }
@@ -107,6 +88,11 @@ pub(crate) enum MissingParents {
 }
 
 impl Report {
+    /// Whether there is anything to [look up](Self::look_up_orphans).
+    pub(crate) const fn has_orphaned_traces(&self) -> bool {
+        !self.orphaned.of_consumers.is_empty() || !self.orphaned.others.is_empty()
+    }
+
     /// Looks for more spans of the traces that lack a parent. It reads only indexes, filters and trace ids.
     pub(crate) async fn look_up_orphans(
         self,
@@ -117,7 +103,7 @@ impl Report {
         let ids = open.of_consumers.iter().chain(&open.others).copied();
         let mut fragments = Fragments::beyond(self.read_groups, ids);
 
-        let reach = reach_of(&self.orphans.ranges().collect());
+        let reach = reach_of(&self.orphans.iter().map(|window| window.range()).collect());
         let unfollowed = Box::pin(follow(&mut fragments, reader, distant, &open, &reach)).await?;
         Ok(if !fragments.groups.is_empty() || !fragments.endless.is_empty() {
             MissingParents::Elsewhere
@@ -187,7 +173,8 @@ impl Reads<'_> {
             }
 
             let mut reads = Vec::new();
-            for rows in group.rows.bounded_reads(projection).await?.into_iter().rev() {
+            for rows in group.rows.scan.bounded_reads(group.rows.number, projection).await?.into_iter().rev()
+            {
                 let first = fragments.partition_point(|fragment| fragment.rows.start < rows.start);
                 reads.extend((first < fragments.len()).then(|| fragments.split_off(first)));
             }

@@ -15,12 +15,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use vivace_digest::{DigestId, RetiredDigest};
 use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_model::time_units::DAY;
 use vivace_model::{Partition, TenantId, UnixNanos};
 
-pub(crate) use self::change::{Advance, Change, Recount};
+pub(crate) use self::change::{Advance, Change, Marks, Recount};
 pub(crate) use self::stored::{Bases, DAY_MAGIC, Day, Head};
 use crate::file::FileMeta;
 use crate::sources::{Source, Sources};
+use crate::table::FileKind;
 use crate::windows::{WINDOW, Window, WindowSums, Windows};
 
 /// The rollups of a tenant. It may be out of date: [`Coverage`](crate::Coverage) compares it with the ledger.
@@ -51,6 +53,7 @@ pub(crate) struct ListedFile {
     pub(crate) id: DigestId,
     pub(crate) meta: FileMeta,
     pub(crate) day: u32,
+    pub(crate) kind: FileKind,
     /// The first and the last of the files that were merged into it, at any depth; else its own id.
     pub(crate) oldest_part: DigestId,
     pub(crate) newest_part: DigestId,
@@ -82,6 +85,10 @@ pub(crate) struct Lag {
     pub(crate) changed: UnixNanos,
     /// Whether its recount marks the windows of distant parents. Their recounts do not, or one could follow another.
     pub(crate) reaches_parents: bool,
+    /// Whether all its spans have to be recounted, and not only the provisional ones.
+    pub(crate) is_whole: bool,
+    /// Whether provisional spans have caused a mark. Its recount has to find the spans that depend on these.
+    pub(crate) is_provisional: bool,
 }
 
 impl RollupCatalog {
@@ -95,6 +102,17 @@ impl RollupCatalog {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
+    }
+
+    /// The end of the last day whose rollups are coarse. A query by the minute may have to scan earlier time.
+    #[must_use]
+    pub fn coarse_until(&self) -> UnixNanos {
+        let days = self
+            .files
+            .iter()
+            .filter(|file| file.kind == FileKind::Coarse)
+            .map(|file| u64::from(file.day) + 1);
+        UnixNanos(days.max().unwrap_or(0).saturating_mul(DAY))
     }
 
     /// An estimate of the spans of a block that start during a time; none if the block is not counted.
@@ -157,6 +175,16 @@ impl RollupCatalog {
             .collect()
     }
 
+    /// The files with provisional spans.
+    pub(crate) fn provisional_files(&self) -> impl Iterator<Item = &ListedFile> {
+        self.files.iter().filter(|file| file.kind == FileKind::Provisional)
+    }
+
+    /// What these add to the token of each window.
+    pub(crate) fn provisional_tokens(&self) -> WindowSums {
+        tokens_of(self.provisional_files())
+    }
+
     /// The windows whose files do not have the spans of the sources.
     pub(crate) fn stale(&self) -> Windows {
         self.tokens.differences(&tokens_of(&self.files))
@@ -173,11 +201,13 @@ impl RollupCatalog {
 
 impl ListedFile {
     /// A file that was counted from blocks.
-    pub(crate) fn new(id: DigestId, meta: FileMeta, day: u32, tokens: WindowSums) -> Self {
-        Self { id, meta, day, oldest_part: id, newest_part: id, tokens, invalid: Windows::default() }
+    pub(crate) fn new(id: DigestId, meta: FileMeta, day: u32, kind: FileKind, tokens: WindowSums) -> Self {
+        Self { id, meta, day, kind, oldest_part: id, newest_part: id, tokens, invalid: Windows::default() }
     }
 
     fn invalidate(&mut self, windows: &Windows) {
+        // A coarse file cannot tell the windows of an hour apart.
+        let windows = &if self.kind == FileKind::Coarse { windows.whole_hours() } else { windows.clone() };
         self.invalid.add(&self.tokens.within(windows).windows());
         self.tokens.remove(windows);
     }

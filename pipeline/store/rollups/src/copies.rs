@@ -14,6 +14,7 @@ use crate::file::{Input, RollupFile};
 use crate::folder::{RollupFolder, StoredCatalog};
 use crate::merge::RollupMerge;
 use crate::sources::Sources;
+use crate::table::FileKind;
 use crate::times::Times;
 use crate::windows::{WindowSums, Windows};
 
@@ -65,15 +66,17 @@ impl Original<'_> {
         let target_reader = BlockReader::new(Arc::clone(store), Default::default(), Default::default());
         let mut files = Vec::new();
         for (day, (mut inputs, tokens)) in days {
+            let is_coarse = catalog.files.iter().any(|file| file.day == day && file.kind == FileKind::Coarse);
+            let kind = if is_coarse { FileKind::Coarse } else { FileKind::Fine };
             for id in (0..groups.len()).map(|group| id_of(day, group)) {
-                let meta = RollupMerge::new(inputs, catalog.attributes(), MEMORY_BYTES)
+                let meta = RollupMerge::new(inputs, kind, catalog.attributes(), MEMORY_BYTES)
                     .write(store, &target.path(id))
                     .await?;
 
                 // The next group only copies the pages of this file.
                 let file = RollupFile::stored(&target_reader, target.path(id), meta.bytes, meta.footer_bytes);
                 inputs = vec![Input { file, times: Times::all() }];
-                files.push(ListedFile::new(id, meta, day, tokens.clone()));
+                files.push(ListedFile::new(id, meta, day, kind, tokens.clone()));
             }
         }
 

@@ -1,4 +1,4 @@
-//! Aggregates spans into all rollup tables: for adds, for recounts and for the tail.
+//! Aggregates spans into all rollup tables: for adds and for recounts. Provisional spans get tables of their own.
 //! Owns: the memory of counting. When its share is full, the spans so far become a far smaller file in memory.
 //! Does not own: finding full traces (`blocks`).
 
@@ -10,33 +10,57 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::TimestampNanosecondType;
 use bytes::Bytes;
 use vivace_digest::DigestError;
-use vivace_model::Partition;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{START_TIME, TRACE_STATE};
 use vivace_model::time_units::HOUR;
+use vivace_model::{Partition, UnixNanos};
 use vivace_spans::{ASSEMBLE_COLUMNS, numbers};
 use vivace_traceql_evaluation::{EvalError, RollupNeeds, Spans, role_columns, with_roles};
-use vivace_traceql_results::rollup::{RollupBuilder, with_split_keys};
+use vivace_traceql_results::rollup::{RollupBuilder, RowTuples, with_split_keys};
 use vivace_traceql_syntax::ast::{Attribute, Target};
 
 use crate::errors::Errors;
 use crate::file::page::EncodedPage;
 use crate::file::writer::FileWriter;
 use crate::file::{IN_MEMORY, Input, RollupFile};
-use crate::merge::{Listing, RollupMerge};
+use crate::merge::Listing;
 use crate::partial_roles::PartialRoles;
+use crate::provisional::{ProvisionalSpan, ProvisionalSpans};
 use crate::slowest::Slowest;
 use crate::table::{QUARTER_MINUTE, Table, instance_dimensions, resource_dimensions, tuples_max};
 use crate::times::Times;
+use crate::windows::Windows;
 
 /// Adds up the spans of any number of batches and partitions.
 #[derive(Debug)]
-pub struct RollupCounter {
+pub(crate) struct RollupCounter {
     projection: Projection,
     resource: Vec<Attribute>,
-    tables: Box<OpenTables>,
-    /// The spans that are no longer in `tables`.
-    counts: MemoryRollups,
+    lasting: Tables,
+    provisional: Tables,
+}
+
+/// The rows of a batch that are counted, each list ascending.
+#[derive(Debug, Default)]
+pub(crate) struct CountedRows {
+    pub(crate) lasting: Vec<u32>,
+    pub(crate) provisional: Vec<u32>,
+    /// One for each provisional row.
+    pub(crate) listed: Vec<ProvisionalSpan>,
+}
+
+/// What a [`RollupCounter`] has counted.
+#[derive(Debug)]
+pub(crate) struct Counted {
+    pub(crate) lasting: MemoryRollups,
+    pub(crate) provisional: MemoryRollups,
+}
+
+#[derive(Debug)]
+struct Tables {
+    open: Box<OpenTables>,
+    /// The spans that are no longer in the open tables.
+    closed: MemoryRollups,
 }
 
 #[derive(Debug)]
@@ -44,24 +68,25 @@ struct OpenTables {
     rollups: RollupBuilder,
     errors: Errors,
     slowest: Slowest,
+    listed: ProvisionalSpans,
     /// For each quarter minute with spans, by its number: the shortest range that contains their starts.
     starts: BTreeMap<u64, Range<u64>>,
     partial_roles: PartialRoles,
 }
 
-/// What a [`RollupCounter`] has counted: files in memory, with only the shortest periods.
+/// Files in memory, with only the shortest periods.
 #[derive(Clone, Debug)]
-pub struct MemoryRollups {
-    files: Vec<Bytes>,
-    times: Times,
+pub(crate) struct MemoryRollups {
+    pub(crate) files: Vec<Bytes>,
+    /// When the spans started. Each of these quarter minutes has a span.
+    pub(crate) times: Times,
     attributes: Vec<String>,
     memory_bytes: usize,
 }
 
 impl RollupCounter {
     /// Counts also by these attributes of the resource. All budgets follow from the memory, which the caller reserves.
-    #[must_use]
-    pub fn new(attributes: &[String], memory_bytes: usize) -> Self {
+    pub(crate) fn new(attributes: &[String], memory_bytes: usize) -> Self {
         let mut projection = role_columns();
         projection.fixed.extend(ASSEMBLE_COLUMNS);
         projection.fixed.insert(TRACE_STATE);
@@ -72,19 +97,13 @@ impl RollupCounter {
         Self {
             projection,
             resource: resource_dimensions(attributes),
-            tables: OpenTables::new(attributes),
-            counts: MemoryRollups {
-                files: Vec::new(),
-                times: Times::default(),
-                attributes: attributes.to_vec(),
-                memory_bytes,
-            },
+            lasting: Tables::new(attributes, memory_bytes),
+            provisional: Tables::new(attributes, memory_bytes),
         }
     }
 
     /// What it reads of a span, beside its role, ids, times and trace state.
-    #[must_use]
-    pub fn attributes(configured: &[String]) -> Vec<Attribute> {
+    fn attributes(configured: &[String]) -> Vec<Attribute> {
         let dimensions = Table::all().flat_map(|table| table.dimensions(configured));
 
         let mut attributes = Vec::new();
@@ -100,77 +119,91 @@ impl RollupCounter {
     }
 
     /// The columns that it reads.
-    #[must_use]
-    pub const fn projection(&self) -> &Projection {
+    pub(crate) const fn projection(&self) -> &Projection {
         &self.projection
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
-        self.counts.memory_bytes
+        self.lasting.closed.memory_bytes
     }
 
     /// Notes times of the rows that are added next, so that both end up in one file.
     pub(crate) fn add_partial_roles(&mut self, partial_roles: &PartialRoles) {
-        self.tables.partial_roles.add(partial_roles, &Times::all());
+        for tables in [&mut self.lasting, &mut self.provisional] {
+            tables.open.partial_roles.add(partial_roles, &Times::all());
+        }
     }
 
-    /// Counts some rows of full traces. The rows must ascend. CPU-bound.
-    ///
-    /// # Errors
-    /// For a batch of another form. The counter must not be used afterwards.
-    pub fn add(
+    /// A batch of full traces with all the derived columns that it counts by. CPU-bound.
+    pub(crate) fn with_roles(&self, batch: &RecordBatch, runs: &TraceRuns) -> Result<RecordBatch, EvalError> {
+        let keys = [self.resource.as_slice(), instance_dimensions().as_slice()].concat();
+        with_split_keys(&with_roles(batch, runs)?, runs, &keys)
+    }
+
+    /// Counts some rows of a batch [with roles](Self::with_roles). CPU-bound. After an error, it must not be used.
+    pub(crate) fn add(
         &mut self,
         partition: Partition,
-        batch: &RecordBatch,
-        runs: &TraceRuns,
-        rows: &[u32],
+        spans: &Spans<'_>,
+        rows: CountedRows,
     ) -> Result<(), DigestError> {
-        if rows.is_empty() {
-            return Ok(());
+        let CountedRows { lasting, provisional, listed } = rows;
+        let mut all = [lasting.as_slice(), provisional.as_slice()].concat();
+        all.sort();
+        let tuples = self.lasting.open.rollups.tuples(spans, &all).map_err(DigestError::build)?;
+        let starts =
+            numbers::<TimestampNanosecondType>(spans.batch(), START_TIME).map_err(DigestError::build)?;
+
+        self.provisional.open.listed.spans.extend(listed);
+        for (tables, rows) in [(&mut self.lasting, lasting), (&mut self.provisional, provisional)] {
+            if !rows.is_empty() {
+                tables.open.add_starts(starts, &rows);
+                tables
+                    .open
+                    .add(partition, spans, &rows, &tuples, &self.resource)
+                    .map_err(DigestError::build)?;
+            }
         }
 
-        let starts = numbers::<TimestampNanosecondType>(batch, START_TIME).map_err(DigestError::build)?;
-        self.tables.add_starts(starts, rows);
-        self.tables.add(partition, batch, runs, rows, &self.resource).map_err(DigestError::build)?;
-
         // The other half is for the rows that are read, and for encoding one table at a time.
-        if self.tables.bytes() > self.memory_bytes() / 2 {
-            self.close_tables()?;
+        if self.lasting.open.bytes() + self.provisional.open.bytes() > self.memory_bytes() / 2 {
+            self.close()?;
         }
         Ok(())
     }
 
     /// All that was added.
-    ///
-    /// # Errors
-    /// If compression fails.
-    pub async fn finish(self) -> Result<MemoryRollups, DigestError> {
-        vivace_compute::run(move || self.counts()).await
+    pub(crate) async fn finish(mut self) -> Result<Counted, DigestError> {
+        vivace_compute::run(move || {
+            self.close()?;
+            Ok(Counted { lasting: self.lasting.closed, provisional: self.provisional.closed })
+        })
+        .await
     }
 
-    /// All that was added so far. The counter can go on. CPU-bound.
-    ///
-    /// # Errors
-    /// If compression fails.
-    pub fn counts(&self) -> Result<MemoryRollups, DigestError> {
-        let mut counts = self.counts.clone();
-        if !self.tables.starts.is_empty() {
-            let file = self.tables.encode(&counts.attributes, counts.memory_bytes);
-            counts.files.push(file.map_err(DigestError::build)?);
-            counts.times = counts.times.union(&self.tables.times());
+    fn close(&mut self) -> Result<(), DigestError> {
+        self.lasting.close().and_then(|()| self.provisional.close()).map_err(DigestError::build)
+    }
+}
+
+impl Tables {
+    fn new(attributes: &[String], memory_bytes: usize) -> Self {
+        let closed = MemoryRollups {
+            files: Vec::new(),
+            times: Times::default(),
+            attributes: attributes.to_vec(),
+            memory_bytes,
+        };
+        Self { open: OpenTables::new(attributes), closed }
+    }
+
+    fn close(&mut self) -> io::Result<()> {
+        let Self { open, closed } = self;
+        if !open.starts.is_empty() {
+            closed.files.push(open.encode(&closed.attributes, closed.memory_bytes)?);
+            closed.times = closed.times.union(&open.times());
+            *open = OpenTables::new(&closed.attributes);
         }
-        Ok(counts)
-    }
-
-    /// About the memory that it takes now.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.tables.bytes() + self.counts.files.iter().map(Bytes::len).sum::<usize>()
-    }
-
-    fn close_tables(&mut self) -> Result<(), DigestError> {
-        self.counts = self.counts()?;
-        self.tables = OpenTables::new(&self.counts.attributes);
         Ok(())
     }
 }
@@ -183,6 +216,7 @@ impl OpenTables {
             ),
             errors: Errors::default(),
             slowest: Slowest::default(),
+            listed: ProvisionalSpans::default(),
             starts: BTreeMap::new(),
             partial_roles: PartialRoles::default(),
         })
@@ -203,22 +237,21 @@ impl OpenTables {
     fn add(
         &mut self,
         partition: Partition,
-        batch: &RecordBatch,
-        runs: &TraceRuns,
+        spans: &Spans<'_>,
         rows: &[u32],
+        tuples: &RowTuples,
         resource: &[Attribute],
     ) -> Result<(), EvalError> {
-        let batch = with_roles(batch, runs)?;
-        let batch = with_split_keys(&batch, runs, &[resource, instance_dimensions().as_slice()].concat())?;
-        let spans = Spans::new(&batch, runs).with_limited_joins(true);
-
-        self.rollups.add(&spans, rows)?;
-        self.errors.add(&spans, rows, resource)?;
-        self.slowest.add(partition, &spans, rows, resource)
+        self.rollups.add(spans, rows, tuples)?;
+        self.errors.add(spans, rows, resource)?;
+        self.slowest.add(partition, spans, rows, resource)
     }
 
     fn bytes(&self) -> usize {
-        self.rollups.bytes() + self.errors.bytes() + self.slowest.bytes()
+        self.rollups.bytes()
+            + self.errors.bytes()
+            + self.slowest.bytes()
+            + size_of_val(self.listed.spans.as_slice())
     }
 
     fn times(&self) -> Times {
@@ -244,6 +277,7 @@ impl OpenTables {
 
         write_listing(&self.errors, Table::Errors, &times, &mut writer)?;
         write_listing(&self.slowest, Table::Slowest, &times, &mut writer)?;
+        write_listing(&self.listed, Table::Provisional, &times, &mut writer)?;
         Ok(writer.finish()?.0)
     }
 }
@@ -267,31 +301,15 @@ fn write_listing<L: Listing>(
 }
 
 impl MemoryRollups {
-    /// When the spans started. Each of these quarter minutes has a span.
-    #[must_use]
-    pub fn times(&self) -> Times {
-        self.times.clone()
-    }
-
-    /// The spans that started in these times, for a [`RollupMerge`] or a query.
-    #[must_use]
-    pub fn inputs(&self, times: &Times) -> Vec<Input> {
+    /// The spans that started in these times, for a merge.
+    pub(crate) fn inputs(&self, times: &Times) -> Vec<Input> {
         let files = self.files.iter().cloned().map(RollupFile::in_memory);
         files.map(|file| Input { file, times: times.clone() }).collect()
     }
 
-    /// One file with all spans, for [`RollupFile::in_memory`].
-    ///
-    /// # Errors
-    /// If compression fails.
-    pub async fn encode(self) -> Result<Bytes, DigestError> {
-        match self.files.as_slice() {
-            [only] => Ok(only.clone()),
-            _ => {
-                RollupMerge::new(self.inputs(&Times::all()), &self.attributes, self.memory_bytes)
-                    .into_bytes()
-                    .await
-            }
-        }
+    /// The windows with spans.
+    pub(crate) fn windows(&self) -> Windows {
+        let times = self.times.ranges().iter();
+        times.map(|time| Windows::covering(&(UnixNanos(time.start)..UnixNanos(time.end)))).collect()
     }
 }

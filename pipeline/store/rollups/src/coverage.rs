@@ -10,7 +10,8 @@ use vivace_model::{Partition, TenantId, UnixNanos};
 
 use crate::catalog::RollupCatalog;
 use crate::file::FileMeta;
-use crate::windows::{Window, Windows};
+use crate::table::QUARTER_MINUTE;
+use crate::windows::Windows;
 
 /// A catalog, compared with the ledger.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +55,9 @@ pub struct UsableFile {
 pub struct Tail {
     /// A multiple of 15 seconds.
     pub watermark: UnixNanos,
+    /// The files have each span that had started and was acknowledged by then. It is earlier than the watermark if the
+    /// ingester has a backlog, and the clock of a sender is ahead.
+    pub complete_until: UnixNanos,
     /// Blocks that are counted, except for their spans from the watermark on.
     pub counted: Vec<Arc<BlockMeta>>,
     /// Blocks of which no span is counted.
@@ -86,7 +90,13 @@ impl Coverage {
 
             let comparison = sources.compare(tenant, state);
             let counted = comparison.blocks_of(|source| source.pending.is_some());
-            let tail = Tail { watermark: sources.watermark, counted, uncounted: comparison.new.concat() };
+            let received_until = UnixNanos(sources.received_until.0 / QUARTER_MINUTE * QUARTER_MINUTE);
+            let tail = Tail {
+                watermark: sources.watermark,
+                complete_until: sources.watermark.min(received_until),
+                counted,
+                uncounted: comparison.new.concat(),
+            };
             tails.insert(state.partition(), tail);
             stale_by_partition.insert(state.partition(), comparison.stale());
         }
@@ -98,22 +108,6 @@ impl Coverage {
         let stale: Windows = stale_by_partition.values().cloned().chain(of_catalog).collect();
         let lagging = catalog.lagging.keys().copied().filter(|window| !stale.contains(*window)).collect();
         Some(Self { days: usable_files(catalog, &stale), stale, lagging, tails, stale_by_partition })
-    }
-
-    /// Leaves out what the files have of this window and of later ones, because other counts answer for these.
-    pub fn end_before(&mut self, first: Window) {
-        let later = Windows::covering(&(first.range().start..UnixNanos(u64::MAX)));
-        self.lagging = self.lagging.difference(&later);
-
-        for DayFiles { files, summarized } in self.days.range_mut(first.day()..).map(|(_, day)| day) {
-            for files in [files, summarized] {
-                for file in files.iter_mut() {
-                    file.invalid.add(&file.valid.intersection(&later));
-                    file.valid = file.valid.difference(&later);
-                }
-                files.retain(|file| !file.valid.is_empty());
-            }
-        }
     }
 }
 

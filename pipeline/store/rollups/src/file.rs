@@ -71,8 +71,7 @@ impl RollupFile {
     }
 
     /// A file with these bytes.
-    #[must_use]
-    pub fn in_memory(content: Bytes) -> Self {
+    pub(crate) fn in_memory(content: Bytes) -> Self {
         let bytes = content.len() as u64;
         let location = Location::Memory(content);
         Self { location, path: IN_MEMORY.into(), bytes, footer_bytes: bytes, stats: Arc::default() }

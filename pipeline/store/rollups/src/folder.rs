@@ -2,8 +2,8 @@
 //! treat them alike.
 //!
 //! ```text
-//! digests/<topic>/counts-3/tenant=<tenant>/<id>.digest        a rollup file or a day of the catalog; never changed
-//! digests/<topic>/counts-3/tenant=<tenant>/catalog.json.zst   the head of the catalog; replaced
+//! digests/<topic>/counts-4/tenant=<tenant>/<id>.digest        a rollup file or a day of the catalog; never changed
+//! digests/<topic>/counts-4/tenant=<tenant>/catalog.json.zst   the head of the catalog; replaced
 //! ```
 
 mod day_files;
@@ -48,7 +48,7 @@ pub(crate) struct StoredCatalog {
 
 impl RollupFolder {
     /// Takes the place of a partition's number in the path.
-    pub const NAME: &str = "counts-3";
+    pub const NAME: &str = "counts-4";
 
     /// Names the folder, without a request.
     #[must_use]

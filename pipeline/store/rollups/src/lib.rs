@@ -22,6 +22,7 @@ mod folder;
 mod merge;
 mod metrics;
 mod partial_roles;
+mod provisional;
 mod reading;
 mod schedule;
 pub mod slowest;
@@ -33,14 +34,11 @@ mod times;
 mod updater;
 mod windows;
 
-pub use blocks::{CONTEXT, Distant, Held, Hold, Part, PartitionSpans, Report, Rows};
 pub use catalog::RollupCatalog;
 pub use copies::Original;
-pub use counter::{MemoryRollups, RollupCounter};
 pub use coverage::{Coverage, DayFiles, Tail, UsableFile};
 pub use file::{FileMeta, Input, RollupFile};
 pub use folder::{DayCache, RollupFolder};
-pub use merge::RollupMerge;
 pub use metrics::Metrics;
 pub use partial_roles::PartialRoles;
 pub use reading::{Need, Page, PageCollector, PageRun, Pages, ReadError, Reading};
@@ -51,4 +49,4 @@ pub use windows::{WINDOW, Window, Windows};
 
 /// The version of catalogs, rollup files and roles. A change of their bytes or meaning after a release needs a new one,
 /// and another [folder](RollupFolder::NAME). They share it, so a catalog never lists a file of another.
-pub const FORMAT: &str = "counts/3";
+pub const FORMAT: &str = "counts/4";

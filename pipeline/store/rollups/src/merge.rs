@@ -15,16 +15,15 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use vivace_digest::DigestError;
 
-pub(crate) use self::sum::Listing;
 use self::sum::{Sum, Summand};
 use self::upload::Upload;
 use crate::file::footer::{UsedPage, page_time};
 use crate::file::page::EncodedPage;
 use crate::file::shards::Shards;
 use crate::file::writer::FileWriter;
-use crate::file::{FileMeta, IN_MEMORY, Input, OpenFile};
+use crate::file::{FileMeta, Input, OpenFile};
 use crate::partial_roles::PartialRoles;
-use crate::table::{PERIODS, Table};
+use crate::table::{FileKind, PERIODS, Table};
 use crate::times::Times;
 
 /// An input is read in requests of this size, if the memory allows that.
@@ -32,11 +31,11 @@ const REQUEST_BYTES_MAX: usize = 8 << 20;
 
 /// The sum of some spans of some files.
 #[derive(Debug)]
-pub struct RollupMerge {
+pub(crate) struct RollupMerge {
     inputs: Vec<Input>,
     attributes: Vec<String>,
     memory_bytes: usize,
-    is_summary: bool,
+    kind: FileKind,
 }
 
 struct OpenInputs {
@@ -49,25 +48,24 @@ struct OpenInputs {
 type Sources = BTreeMap<Shards, Vec<(usize, UsedPage)>>;
 
 impl RollupMerge {
-    /// The times of the inputs must be whole windows. The caller reserves the memory.
-    #[must_use]
-    pub fn new(inputs: Vec<Input>, attributes: &[String], memory_bytes: usize) -> Self {
-        Self { inputs, attributes: attributes.to_vec(), memory_bytes, is_summary: false }
+    /// The times of the inputs must be whole windows, and whole hours for a coarse one. The caller reserves the memory.
+    pub(crate) fn new(
+        inputs: Vec<Input>,
+        kind: FileKind,
+        attributes: &[String],
+        memory_bytes: usize,
+    ) -> Self {
+        Self { inputs, attributes: attributes.to_vec(), memory_bytes, kind }
     }
 
-    /// The result has only the longer periods.
-    #[must_use]
-    pub fn summary(self) -> Self {
-        Self { is_summary: true, ..self }
-    }
-
-    /// Uploads the result while it grows.
-    ///
-    /// # Errors
-    /// If an input is missing or damaged, or the store fails.
-    pub async fn write(self, store: &Arc<dyn ObjectStore>, path: &Path) -> Result<FileMeta, DigestError> {
+    /// Uploads the result while it grows. It fails if an input is missing or damaged, or the store fails.
+    pub(crate) async fn write(
+        self,
+        store: &Arc<dyn ObjectStore>,
+        path: &Path,
+    ) -> Result<FileMeta, DigestError> {
         let mut upload = Upload::new(store, path);
-        match Box::pin(self.run(path.clone(), Some(&mut upload))).await {
+        match Box::pin(self.run(path.clone(), &mut upload)).await {
             Ok((rest, meta)) => upload.finish(rest).await.map(|()| meta),
             Err(error) => {
                 upload.abort().await;
@@ -76,31 +74,15 @@ impl RollupMerge {
         }
     }
 
-    /// The result in memory. It lives for seconds, so it has only the shortest periods.
-    ///
-    /// # Errors
-    /// As [`Self::write`].
-    pub async fn into_bytes(self) -> Result<Bytes, DigestError> {
-        Ok(Box::pin(self.run(IN_MEMORY.into(), None)).await?.0)
-    }
-
     /// Returns the bytes that were not uploaded.
-    async fn run(
-        self,
-        path: Path,
-        mut upload: Option<&mut Upload>,
-    ) -> Result<(Bytes, FileMeta), DigestError> {
+    async fn run(self, path: Path, upload: &mut Upload) -> Result<(Bytes, FileMeta), DigestError> {
         let mut inputs = OpenInputs::open(self.inputs, self.memory_bytes).await?;
         let mut writer = FileWriter::new(path, &inputs.times(), inputs.partial_roles(), &self.attributes);
 
         for period in PERIODS {
             for table in Table::all() {
-                let shortest = if self.is_summary {
-                    table.shortest_summarized_period()
-                } else {
-                    table.shortest_period()
-                };
-                let may_add = period > shortest && upload.is_some();
+                let Some(shortest) = table.shortest_period_in(self.kind) else { continue };
+                let may_add = period > shortest && table != Table::Provisional;
                 if period != shortest && !(may_add && writer.is_worth_adding(table, period)) {
                     continue;
                 }
@@ -109,9 +91,7 @@ impl RollupMerge {
                 for (start, sources) in inputs.sources(table, period)? {
                     for page in inputs.add_up(&sum, sources).await? {
                         writer.add_page(table, period, start, &page);
-                        if let Some(upload) = &mut upload {
-                            upload.take_from(&mut writer).await?;
-                        }
+                        upload.take_from(&mut writer).await?;
                     }
                 }
                 writer.end_layer(table, period);

@@ -5,6 +5,7 @@ mod by_day;
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use vivace_ledger::{BlockMeta, PartitionState};
@@ -22,6 +23,8 @@ pub(crate) struct Sources {
     pub(crate) end: Position,
     /// Only spans that start earlier are counted.
     pub(crate) watermark: UnixNanos,
+    /// The blocks have each span that the log has received before this time.
+    pub(crate) received_until: UnixNanos,
     /// They are stored with their days.
     #[serde(skip)]
     pub(crate) blocks: SourcesByDay,
@@ -35,6 +38,7 @@ pub(crate) type Position = (u32, Offset);
 pub(crate) struct Source {
     positions: Range<Position>,
     rows: u64,
+    bytes: u64,
     start_min: UnixNanos,
     end_max: UnixNanos,
     /// Whether its start times were read. Until then none of its spans is counted, and all its time is stale.
@@ -50,6 +54,7 @@ impl Source {
         Self {
             positions: positions_of(block),
             rows: block.rows,
+            bytes: block.bytes,
             start_min: block.start_min,
             end_max: block.end_max,
             is_read: false,
@@ -60,6 +65,11 @@ impl Source {
 
     pub(crate) fn read(block: &BlockMeta, spans: WindowSums, pending: Option<UnixNanos>) -> Self {
         Self { is_read: true, spans, pending, ..Self::unread(block) }
+    }
+
+    /// About the bytes that its counted spans of some windows take in the block.
+    pub(crate) fn bytes_within(&self, windows: &Windows) -> u64 {
+        (self.bytes as f64 * self.spans.within(windows).total() as f64 / self.rows as f64) as u64
     }
 
     /// The day with which it is stored. Its first start would be an old day for a single late span.
@@ -112,6 +122,12 @@ impl Sources {
     pub(crate) fn insert(&mut self, block: &BlockMeta, source: Source) {
         self.end = self.end.max(source.positions.end);
         self.blocks.insert(block.id, source);
+
+        // A merged block does not say how far its inputs had read.
+        if block.level == 0 {
+            let received = block.created.before(Duration::from_secs(block.backlog_seconds.0.into()));
+            self.received_until = self.received_until.max(received);
+        }
     }
 
     pub(crate) fn is_ahead_of(&self, state: &PartitionState) -> bool {

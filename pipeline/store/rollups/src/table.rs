@@ -2,6 +2,7 @@
 //! times callers.
 //! Owns: their dimensions and periods, and which table answers a pipeline.
 
+use serde::{Deserialize, Serialize};
 use vivace_model::conventions::spellings::{
     BROKER, DATABASE, HOST, HTTP_STATUS, MESSAGING_OPERATION, QUEUE, ROUTE, RPC_STATUS, is_ambiguous,
 };
@@ -33,7 +34,7 @@ const SERVICE_KEYS: [&str; 10] = [
     "environment",
     "namespace",
 ];
-const SERVICE_INTRINSICS: [Intrinsic; 10] = [
+const SERVICE_INTRINSICS: [Intrinsic; 12] = [
     Intrinsic::Kind,
     Intrinsic::Status,
     Intrinsic::NestedSetParent,
@@ -44,6 +45,8 @@ const SERVICE_INTRINSICS: [Intrinsic; 10] = [
     Intrinsic::Call,
     Intrinsic::Origin,
     Intrinsic::Redelivery,
+    Intrinsic::EndHour,
+    Intrinsic::EndMinute,
 ];
 
 /// Attributes of the span that nearly follow from its name, in all their spellings.
@@ -98,6 +101,23 @@ pub enum Table {
     Errors,
     /// The slowest traces.
     Slowest,
+    /// The ids of the spans in a provisional file.
+    Provisional,
+}
+
+/// What a rollup file is for. That decides which tables and periods it has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum FileKind {
+    /// It has the shortest periods.
+    #[default]
+    Fine,
+    /// The same for the few spans whose roles may change. It lists them, so that they can be recounted alone.
+    Provisional,
+    /// It repeats the longer periods of several files.
+    Summary,
+    /// All that an old day keeps: a summary without the tables of instances and callers.
+    Coarse,
 }
 
 impl Table {
@@ -106,7 +126,7 @@ impl Table {
         [Self::Services, Self::Links, Self::Operations, Self::Instances, Self::Callers];
 
     pub(crate) fn all() -> impl Iterator<Item = Self> {
-        Self::OF_METRICS.into_iter().chain([Self::Errors, Self::Slowest])
+        Self::OF_METRICS.into_iter().chain([Self::Errors, Self::Slowest, Self::Provisional])
     }
 
     /// Its name in files.
@@ -120,6 +140,7 @@ impl Table {
             Self::Callers => "callers",
             Self::Errors => "errors",
             Self::Slowest => "slowest",
+            Self::Provisional => "provisional",
         }
     }
 
@@ -178,6 +199,7 @@ impl Table {
                 dimensions.extend(DEPENDENCY_KEYS.concat().into_iter().map(Attribute::span));
             }
             Self::Errors | Self::Slowest => return resource_dimensions(attributes),
+            Self::Provisional => return Vec::new(),
         }
         dimensions
     }
@@ -188,13 +210,20 @@ impl Table {
         match self {
             Self::Services => QUARTER_MINUTE,
             Self::Operations | Self::Instances | Self::Links | Self::Errors => MINUTE,
-            Self::Callers | Self::Slowest => 5 * MINUTE,
+            Self::Callers | Self::Slowest | Self::Provisional => 5 * MINUTE,
         }
     }
 
-    /// The length of its shortest periods in a summary. The graphs of a day need the services by less than the hour.
-    pub(crate) const fn shortest_summarized_period(self) -> u64 {
-        if matches!(self, Self::Services) { 5 * MINUTE } else { HOUR }
+    /// The same in a kind of file; none if that lacks the table.
+    pub(crate) const fn shortest_period_in(self, kind: FileKind) -> Option<u64> {
+        match (self, kind) {
+            (_, FileKind::Provisional) => Some(self.shortest_period()),
+            (Self::Provisional, _) | (Self::Instances | Self::Callers, FileKind::Coarse) => None,
+            (_, FileKind::Fine) => Some(self.shortest_period()),
+            // The graphs of a day need the services by less than the hour.
+            (Self::Services, _) => Some(5 * MINUTE),
+            _ => Some(HOUR),
+        }
     }
 }
 

@@ -14,9 +14,9 @@ use arrow::array::{
 };
 use arrow::datatypes::Int32Type;
 use bytes::Bytes;
-use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block::BlockReader;
 use vivace_model::Partition;
 use vivace_model::scan::TraceRuns;
@@ -28,9 +28,10 @@ use vivace_proto::internal::{Search, SeriesKind};
 use vivace_traceql_evaluation::{Grid, ScanPlan, Spans};
 use vivace_traceql_results::{Collector, GroupLimit, PackedSketch};
 
-use crate::{
-    FileMeta, Input, MemoryRollups, Metrics, Reading, RollupCounter, RollupFile, RollupMerge, Times,
-};
+use crate::counter::{CountedRows, MemoryRollups, RollupCounter};
+use crate::merge::RollupMerge;
+use crate::table::FileKind;
+use crate::{FileMeta, Input, Metrics, Reading, RollupFile, Times};
 
 const MEMORY_BYTES: usize = 64 << 20;
 const SERVER: i32 = 2;
@@ -126,16 +127,22 @@ fn attributes() -> Vec<String> {
 }
 
 async fn counted(spans: &[TestSpan], memory_bytes: usize) -> MemoryRollups {
-    let mut counter = RollupCounter::new(&attributes(), memory_bytes);
+    counted_by(RollupCounter::new(&attributes(), memory_bytes), spans).await
+}
+
+async fn counted_by(mut counter: RollupCounter, spans: &[TestSpan]) -> MemoryRollups {
     for spans in spans.chunks(4096) {
         let batch = batch(spans);
-        counter.add(Partition(0), &batch, &runs(&batch), &Vec::from_iter(0..spans.len() as u32)).unwrap();
+        let runs = runs(&batch);
+        let batch = counter.with_roles(&batch, &runs).unwrap();
+        let rows = CountedRows { lasting: (0..spans.len() as u32).collect(), ..CountedRows::default() };
+        counter.add(Partition(0), &Spans::new(&batch, &runs).with_limited_joins(true), rows).unwrap();
     }
-    counter.finish().await.unwrap()
+    counter.finish().await.unwrap().lasting
 }
 
 fn merge(inputs: Vec<Input>) -> RollupMerge {
-    RollupMerge::new(inputs, &attributes(), MEMORY_BYTES)
+    RollupMerge::new(inputs, FileKind::Fine, &attributes(), MEMORY_BYTES)
 }
 
 fn reader(store: &Arc<dyn ObjectStore>) -> BlockReader {
@@ -157,6 +164,10 @@ impl TestFile {
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let meta = merge.write(&store, &Path::from("file")).await.unwrap();
         Self { store, meta }
+    }
+
+    async fn bytes(&self) -> Bytes {
+        self.store.get(&Path::from("file")).await.unwrap().bytes().await.unwrap()
     }
 
     /// All its spans, with empty caches.

@@ -9,6 +9,7 @@ mod check;
 mod days;
 mod jobs;
 mod ledgers;
+mod recount;
 mod starts;
 #[cfg(test)]
 mod tests;
@@ -72,6 +73,10 @@ pub struct Policy {
     pub quiet_after: Duration,
     /// After this time without new counts, the files of a day are merged whatever their sizes are.
     pub settle_after: Duration,
+    /// From this number of spans, an add counts those whose roles may change into provisional files.
+    pub provisional_spans_min: Option<u64>,
+    /// This long after its end, a day keeps only coarse rollups if the fine ones are large beside its blocks.
+    pub fine_for: Option<Duration>,
     /// How long retired files stay.
     pub grace: Duration,
     /// The room in the data folder.

@@ -1,5 +1,6 @@
 //! Windows, the catalog's unit of time: single ones, sets, and maps from windows to numbers.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -149,6 +150,14 @@ impl Windows {
         Self::of_ranges(self.0.iter().map(|range| range.start.saturating_sub(1)..range.end.saturating_add(1)))
     }
 
+    /// All windows of the hours that have one of these.
+    pub(crate) fn whole_hours(&self) -> Self {
+        let hours = |range: &Range<u32>| {
+            range.start / WINDOWS_PER_HOUR * WINDOWS_PER_HOUR..range.end.next_multiple_of(WINDOWS_PER_HOUR)
+        };
+        Self::of_ranges(self.0.iter().map(hours))
+    }
+
     pub(crate) fn add(&mut self, other: &Self) {
         *self = self.union(other);
     }
@@ -184,6 +193,12 @@ impl Windows {
 impl FromIterator<Window> for Windows {
     fn from_iter<I: IntoIterator<Item = Window>>(windows: I) -> Self {
         Self::of_ranges(windows.into_iter().map(|window| window.0..window.0.saturating_add(1)))
+    }
+}
+
+impl From<&BTreeSet<Window>> for Windows {
+    fn from(windows: &BTreeSet<Window>) -> Self {
+        windows.iter().copied().collect()
     }
 }
 

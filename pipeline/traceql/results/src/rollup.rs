@@ -26,7 +26,7 @@ mod value;
 
 use std::ops::Range;
 
-pub use self::builder::RollupBuilder;
+pub use self::builder::{RollupBuilder, RowTuples};
 pub use self::collector::RollupCollector;
 pub use self::cuts::Cuts;
 pub use self::fingerprints::fingerprints;

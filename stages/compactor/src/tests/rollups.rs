@@ -7,10 +7,10 @@ use object_store::ObjectStoreExt;
 use tokio::time::sleep;
 use vivace_doubles::store::Faults;
 use vivace_ledger::EntryBody;
+use vivace_model::BUSY_SPANS_PER_MINUTE;
 use vivace_rollups::{Coverage, RollupFolder};
 
 use super::fixture::{Fixture, paused};
-use crate::rollup_queue::SPANS_MIN;
 use crate::testing::{TOPIC, spans};
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -47,7 +47,7 @@ impl Fixture {
     /// A block that is worth an add, with spans of a minute ago.
     async fn ingest_many(&self) {
         let start = self.now().before(MINUTE).0;
-        let mut data = spans(&Vec::from_iter((0..SPANS_MIN).map(|number| (1, start + number))));
+        let mut data = spans(&Vec::from_iter((0..BUSY_SPANS_PER_MINUTE).map(|number| (1, start + number))));
         for span in &mut data.resource_spans[0].scope_spans[0].spans {
             span.trace_id = u128::from(span.start_time_unix_nano).to_le_bytes().to_vec();
         }
@@ -66,14 +66,14 @@ fn a_busy_tenant_is_counted_once_and_before_its_merges() {
         for blocks_before in 0..3 {
             fixture.ingest_many().await;
             sleep(MINUTE * 5 / 6).await;
-            assert!(fixture.metrics.counted_spans.get() >= blocks_before * SPANS_MIN);
+            assert!(fixture.metrics.counted_spans.get() >= blocks_before * BUSY_SPANS_PER_MINUTE);
         }
         assert_eq!(fixture.state().await.live().len(), 1);
 
         sleep(2 * HOUR).await;
         assert_eq!(fixture.complete_counts().await, 1);
         assert_eq!(fixture.counts().files().await.unwrap().len(), 1);
-        assert_eq!(fixture.metrics.counted_spans.get(), 3 * SPANS_MIN);
+        assert_eq!(fixture.metrics.counted_spans.get(), 3 * BUSY_SPANS_PER_MINUTE);
         assert_eq!(fixture.metrics.recounted_spans.get(), 0);
     });
 }
@@ -124,7 +124,7 @@ fn lost_and_damaged_counts_are_made_again_and_orphans_deleted() {
 
         for (of_catalog, is_lost) in [(false, false), (false, true), (true, false), (true, true)] {
             let old = fixture.counts().files().await.unwrap().pop_first().unwrap();
-            let catalog = format!("digests/{TOPIC}/counts-3/tenant={}/catalog.json.zst", fixture.tenant);
+            let catalog = format!("digests/{TOPIC}/counts-4/tenant={}/catalog.json.zst", fixture.tenant);
             let path = if of_catalog { catalog.into() } else { fixture.counts().path(old) };
             if is_lost {
                 store.delete(&path).await.unwrap();
@@ -214,7 +214,7 @@ fn adds_go_on_during_a_long_recount() {
             fixture.ingest_many().await;
         }
         sleep(3 * MINUTE).await;
-        assert!(fixture.metrics.counted_spans.get() >= counted + SPANS_MIN);
+        assert!(fixture.metrics.counted_spans.get() >= counted + BUSY_SPANS_PER_MINUTE);
         assert_eq!(fixture.metrics.recounted_spans.get(), recounted);
 
         sleep(2 * HOUR).await;

@@ -8,7 +8,7 @@ use prometheus_client::metrics::counter::Counter;
 use vivace_block_builder::{FollowedTopic, Follower, RecentCounters, RecentData, RecentStore};
 use vivace_doubles::log::MemoryLog;
 use vivace_doubles::store::Faults;
-use vivace_ledger::{BlockMeta, EntryBody, KeptMinutes, Proposal};
+use vivace_ledger::{BlockMeta, EntryBody, Hint, Proposal};
 use vivace_log::NewRecord;
 use vivace_model::{
     BlockId, ByteSize, Clock, ManualClock, Offset, OffsetRange, RESEND_WINDOW, Sharding, WorkBudget,
@@ -228,7 +228,7 @@ async fn old_spans_outlast_a_merge_that_drops_others_unless_they_are_about_to_ex
         rig.append_spans(0..10).await;
         let block = rig.listed(10).await.live().to_vec().remove(0);
 
-        let outputs = vec![BlockMeta { kept_minutes: KeptMinutes(minutes), ..rewritten(&rig, &block, 1) }];
+        let outputs = vec![BlockMeta { kept_minutes: Hint(minutes), ..rewritten(&rig, &block, 1) }];
         list(&rig, EntryBody::Compacted { inputs: vec![block.id], outputs, duplicates: 1, expired: 0 }).await;
 
         rig.append(vec![record(&[5, 10])]).await;

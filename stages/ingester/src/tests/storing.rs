@@ -7,7 +7,7 @@ use tonic::Code;
 use vivace_doubles::store::Faults;
 use vivace_ledger::EntryBody;
 use vivace_log::{Log, NewRecord, Record};
-use vivace_model::{Offset, Partition, Sharding, UnixNanos};
+use vivace_model::{Clock, Offset, Partition, Sharding, UnixNanos, since_sealing};
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_proto::owners::Owner;
 
@@ -84,6 +84,30 @@ async fn little_traffic_is_sealed_by_age() {
     rig.listed(1).await;
     tokio::time::sleep(config().block_age_max * 3).await;
     assert_eq!(rig.state().await.sequence(), 1, "nothing new, no entry");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_tenant_is_sealed_at_half_past_each_minute_unless_the_age_is_raised() {
+    let default_age = config().block_age_max;
+    for (spans, block_age_max, entries) in
+        [(300, default_age, 1), (30, default_age, 0), (300, default_age * 2, 0)]
+    {
+        let rig = Rig::start(Config { rows_max: 1000, block_age_max, ..config() }).await;
+        assert_eq!(since_sealing(rig.clock.now()), Duration::from_secs(10));
+        // The tenant has as many spans in each of 64 partitions.
+        let mut record = record(&Vec::from_iter(0..spans));
+        record.headers.push((Sharding::HEADER.to_owned(), "64".into()));
+        rig.append(vec![record]).await;
+        rig.consumed(0, 1).await;
+
+        for (seconds, expected) in [(49, 0), (2, entries)] {
+            for _ in 0..seconds {
+                rig.clock.advance(Duration::from_secs(1));
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            assert_eq!(rig.state().await.sequence(), expected, "{spans} spans, {block_age_max:?}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

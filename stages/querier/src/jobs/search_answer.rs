@@ -90,8 +90,7 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
         | Found::Gaps(_)
         | Found::LookedUp(_)
         | Found::Declined(_)
-        | Found::DurationBounds(_)
-        | Found::Counts(_) => vec![found],
+        | Found::DurationBounds(_) => vec![found],
     }
 }
 

@@ -14,14 +14,12 @@ use vivace_proto::internal::{self, ScanBlock};
 use vivace_traceql_evaluation::ScanPlan;
 
 use super::search_answer::SearchAnswer;
-use super::tail_job;
 use crate::compute::compute_over;
 use crate::id_budget::{Attempt, IdBudget, IdMemory};
 use crate::job_memory::{GroupBudget, JobMemory};
 use crate::read_budget::ReadBudget;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
-use crate::running_tails::RunningTails;
 use crate::search::{NamedTrace, OutOfRangeBlocks, RareTraces, Search, Subset, TraceChoice};
 use crate::throttle::Throttle;
 use crate::{Config, JobError};
@@ -41,7 +39,6 @@ pub(crate) struct SearchJobRunner {
     groups: GroupBudget,
     /// Limits the jobs that read recent data.
     recent_jobs: FairSemaphore,
-    pub(crate) running_tails: RunningTails,
     memory: Arc<Governor>,
 }
 
@@ -60,8 +57,7 @@ impl SearchJobRunner {
         let reads = ReadBudget::new(&config, &memory, is_remote);
         let ids = IdBudget::new(&memory);
         let groups = GroupBudget::new(config.search_group_bytes_max.as_usize());
-        let running_tails = RunningTails::new(&memory);
-        Self { blocks, config, reads, ids, groups, recent_jobs, running_tails, memory }
+        Self { blocks, config, reads, ids, groups, recent_jobs, memory }
     }
 
     /// The processor time of one job, and the memory of its steps.
@@ -107,7 +103,7 @@ impl SearchJobRunner {
         let config = Config { blocks_concurrent_max, ..self.config.clone() };
 
         let Job { search: request, task } = job;
-        let tenant = parse_tenant(&request.tenant)?;
+        parse_tenant(&request.tenant)?;
         let (plan, without_health_checks, request) = plan(request, budget).await?;
 
         let mut search = Search {
@@ -152,12 +148,6 @@ impl SearchJobRunner {
             Task::Draw(Draw { blocks, picks }) => {
                 let (found, metrics) = Box::pin(search.draw(blocks, picks)).await?;
                 Ok(SearchAnswer::new(JobOutcome::complete(found), metrics, search.memory))
-            }
-            Task::Tail(tail) => {
-                let (outcome, metrics) =
-                    Box::pin(tail_job::count(&search, recent, &self.running_tails, tenant, request, tail))
-                        .await?;
-                Ok(SearchAnswer::new(outcome, metrics, search.memory))
             }
             Task::Lookup(digests) => {
                 let (outcome, metrics) = Box::pin(search.look_up(&request, digests)).await?;

@@ -77,7 +77,6 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
             read_end,
             share,
             shares,
-            stretches: None,
         };
         Ok(source.columns(request_in_context(request)).await?.into_inner())
     }

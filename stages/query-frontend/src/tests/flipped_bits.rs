@@ -179,7 +179,7 @@ async fn answers_are_right_or_name_the_damage_and_the_audit_finds_it() {
 
     let mut paths: Vec<Path> = store.list(None).map_ok(|file| file.location).try_collect().await.unwrap();
     paths.retain(|path| !path.prefix_matches(&vivace_storage::CHECK_FOLDER.into()));
-    for kind in [".parquet", ".digest", "/counts-3/", "catalog", "snapshot"] {
+    for kind in [".parquet", ".digest", "/counts-4/", "catalog", "snapshot"] {
         assert!(paths.iter().any(|path| path.as_ref().contains(kind)), "{kind}");
     }
 

@@ -4,8 +4,8 @@ import { createSignal } from "solid-js";
 import { chosenRange, param, path, range } from "../address";
 import { scopeKey } from "../scope";
 
-/** With much traffic, the server then counts the newest spans once for all viewers. */
-export const MAX_AGE = "30s";
+/** With much traffic, the server then answers from its stored rollups alone. */
+export const MAX_AGE = "2m";
 
 export interface Freshness {
   /** Spans from this time on may be missing. Unix milliseconds. */

@@ -56,10 +56,16 @@ function ofChosenRange<T, L extends Load<T>>(load: L): L & OfRange {
   };
 }
 
-/** Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on. */
-export function createPacedLoad<P, T>(reads: Reads, params: () => P, fetch: Fetch<P, T>): Load<T> & OfRange {
+/**
+ * Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on.
+ * It loads nothing without parameters.
+ */
+export function createPacedLoad<P, T>(reads: Reads, params: () => P | undefined, fetch: Fetch<P, T>): Load<T> & OfRange {
   const load = createLoad(
-    () => questionOf(params()),
+    () => {
+      const asked = params();
+      return asked === undefined ? undefined : questionOf<P>(asked);
+    },
     ({ range, params }, signal) => fetch(range, params, signal),
     reads,
   );

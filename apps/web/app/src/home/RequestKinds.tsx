@@ -1,7 +1,7 @@
 // The kinds of requests that enter the system: how long they take, and where they spend that time.
 
 import type { JSX } from "@solidjs/web";
-import { createMemo, For, Show } from "solid-js";
+import { createMemo, createSignal, For, Show } from "solid-js";
 import { href, type Range } from "../address";
 import { breakdown } from "../api/changes";
 import { explain, explainHref } from "../api/explain";
@@ -131,9 +131,11 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
   const kinds = createPacedRefinedLoad("counts", () => ({}), kindsOf);
   // The tree must begin with the requests of the table. It keeps its question while the table is loaded again.
   const areAll = createMemo<boolean>((wereAll = false) => kinds.value()?.areAll ?? wereAll);
+  // The sample costs more than the rest of the page, so it waits for a click.
+  const [isAsked, setAsked] = createSignal(false);
   const mean = createPacedLoad(
     "traces",
-    () => ({ q: hasScopeAttributes() || areAll() ? `{ ${REQUESTS} }` : ROOTS }),
+    () => (isAsked() ? { q: hasScopeAttributes() || areAll() ? `{ ${REQUESTS} }` : ROOTS } : undefined),
     explain,
   );
   const columns = (): Column<BreakdownRow>[] => columnsOf(!kinds.value()?.more);
@@ -146,6 +148,11 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
       <div class="heading">
         <h2>Where requests spend their time</h2>
         <EstimateNote load={kinds} />
+        <Show when={!mean.value() && kinds.value()?.rows.length}>
+          <button type="button" class="link" disabled={isAsked() && !mean.error()} onClick={() => setAsked(true)}>
+            {isAsked() && !mean.error() ? "Explaining…" : "Explain all"}
+          </button>
+        </Show>
         <a class="link" href={href("search", { order: "slowest" })}>
           Slowest traces
         </a>

@@ -62,12 +62,6 @@ impl OpenBlock {
         Some(self.projected(&rows, &places, projection))
     }
 
-    /// The projected columns of sorted rows.
-    pub(super) fn batch_of(&self, rows: &[u32], projection: &Projection) -> RecordBatch {
-        let places = if needs_places(projection) { places(&self.spans, rows) } else { Vec::new() };
-        self.projected(rows, &places, projection)
-    }
-
     fn projected(&self, rows: &[u32], places: &[Place], projection: &Projection) -> RecordBatch {
         let selection = Selection::new(self, rows, places);
         let columns = BatchColumns::choose(&selection, Some(projection), self.promote_rows_min());

@@ -33,19 +33,16 @@ impl OpenBlock {
         let groups = row_groups(&self, &rows, &places, &columns);
         self.share_strings(&columns);
         let (mut batches, mut footprint) = (Vec::with_capacity(groups.len()), Footprint::default());
-        let mut arrivals = Vec::with_capacity(groups.len());
         for group in groups {
             let (rows, places): (Vec<_>, Vec<_>) = group.into_iter().map(|at| (rows[at], places[at])).unzip();
             let batch = Selection::new(&self, &rows, &places).batch(&columns);
             batch.columns.iter().for_each(|column| footprint.add_column(column));
             batches.push(batch);
-            arrivals.push(rows);
         }
         // The nested sets of each trace are numbered from 1.
         let traces = places.iter().filter(|place| place.left == 1).count() as u64;
         let stats = BlockStats { rows: rows.len() as u64, traces, start_min, end_max };
-        let memory_bytes = footprint.bytes() + size_of_val(rows.as_slice());
-        SealedBlock { groups: batches, stats, high_cardinality, arrivals, memory_bytes }
+        SealedBlock { groups: batches, stats, high_cardinality, memory_bytes: footprint.bytes() }
     }
 
     fn high_cardinality(&self, columns: &BatchColumns<'_>) -> Vec<HighCardinalityColumn> {

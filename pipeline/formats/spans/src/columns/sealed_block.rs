@@ -23,8 +23,6 @@ pub struct SealedBlock {
     pub stats: BlockStats,
     /// Columns that get a bloom filter.
     pub high_cardinality: Vec<HighCardinalityColumn>,
-    /// For each row of each row group: its row in the open block.
-    pub(super) arrivals: Vec<Vec<u32>>,
     pub(super) memory_bytes: usize,
 }
 

@@ -16,7 +16,7 @@ use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline, SpansetOp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rule::{Direction, Measure, Rule, Sender};
-use crate::changes::counting::{minute_of, nanos_of};
+use crate::changes::counting::nanos_of;
 
 /// Minutes for which a group without spans counts as zero, so that a rule for low counts finds it.
 const VANISHED_MAX: Minute = HOUR;
@@ -72,12 +72,8 @@ pub(super) enum Verdict {
 }
 
 impl Windows {
-    /// Reads the windows with these ends. They are partial if the caller's snapshot is older.
+    /// Reads the windows with these ends.
     pub(super) async fn read(scope: Scope, rule: &Rule, ends: Range<Minute>) -> Result<Self, QueryError> {
-        if minute_of(scope.now().0) + 1 < ends.end {
-            return Ok(Self { ends, is_partial: true, ..Self::default() });
-        }
-
         let scope = scope.within(rule.resources.clone()).extrapolating(true);
         let (aggregate, grouping) = aggregate_of(&scope, rule, &ends);
         let first = first_minute(rule, &ends);
@@ -297,6 +293,7 @@ fn aggregate_of(scope: &Scope, rule: &Rule, ends: &Range<Minute>) -> (Aggregate,
     let mut aggregate = scope.aggregate_of(by_the_minute(&(first_minute(rule, ends)..ends.end - 1)));
     aggregate.job_groups_max = Some(JOB_GROUPS_MAX);
     aggregate.ranks_groups = true;
+    aggregate.by_end = true;
 
     let measures = match rule.measure {
         Measure::Count => Measures::COUNT,
@@ -318,6 +315,7 @@ async fn read_activity(scope: &Scope, rule: &Rule, minutes: Range<Minute>) -> Re
     let rule = rule.clone();
     let scope = scope.clone().with_health_checks().extrapolating(false);
     let mut aggregate = scope.aggregate_of(by_the_minute(&minutes));
+    aggregate.by_end = true;
     let grouping = aggregate.count(spans, &by);
 
     let read = move |groups: &Groups| {

@@ -16,8 +16,6 @@ use vivace_summaries::{JOB_GROUPS_MAX, Scope, is_in_environment};
 use vivace_traceql_evaluation::LabelKey;
 use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr};
 
-use super::series::EXPORT_DELAY;
-
 static ENVIRONMENT: LazyLock<[Attribute; 2]> = LazyLock::new(|| ENVIRONMENT_KEYS.map(Attribute::resource));
 
 /// The name of an environment; none for the spans without one.
@@ -82,7 +80,7 @@ pub(super) const fn hour_of(minute: Minute) -> Minute {
 
 /// The end of the last minute of a scope whose spans have arrived.
 pub(super) fn judged_until(scope: &Scope) -> Minute {
-    minute_of(scope.range.end.0.min(scope.now().0.saturating_sub(EXPORT_DELAY)))
+    minute_of(scope.range.end.min(scope.arrived_until()).0)
 }
 
 /// The first minute of a time from which on no trace has expired, and the later gaps that losses have left.
@@ -94,10 +92,12 @@ pub(super) fn complete_minutes(scope: &Scope, time: &Range<Minute>) -> (Minute, 
     (end_of(complete.since.0), Gaps(losses.collect()))
 }
 
-/// An aggregate of a time that starts at a multiple of its step. It is given up rather than scan for long.
+/// An aggregate of a time that starts at a multiple of its step. It counts long spans when they end, and is given
+/// up rather than scan for long.
 pub(super) fn aggregate(scope: &Scope, time: &Range<Minute>, step: Minute) -> Aggregate {
     let axis = Axis::with_step(nanos_of(time.start)..nanos_of(time.end), nanos_of(step));
     let mut aggregate = scope.aggregate_of(axis);
+    aggregate.by_end = true;
     aggregate.needs_rollups = true;
     aggregate.job_groups_max = Some(JOB_GROUPS_MAX);
     aggregate

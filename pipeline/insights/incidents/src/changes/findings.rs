@@ -41,6 +41,10 @@ const USUAL_LAG_MAX: Minute = 1;
 const LIVE_LAG_MAX: Duration = Duration::from_mins(2);
 /// Maximum number of minutes in which incidents are looked for.
 const TIME_MAX: Minute = 400 * DAY;
+/// The points that a page replays at most. They take under a second.
+const PAGE_POINTS_MAX: u64 = 100_000;
+/// What a page says of the time that it does not replay.
+const NOT_JUDGED: &str = "some incidents may be missing";
 /// The minutes after the start of an incident in which its id is looked up: first a short time, in which most end.
 const LOOKUP_TIMES: [Minute; 2] = [HOUR, 8 * DAY];
 
@@ -79,8 +83,8 @@ impl Findings {
 /// How much of the unwatched time a view replays.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Replaying {
-    /// The last day, because a page must load quickly. The watcher fills older gaps.
-    LastDay,
+    /// The last day at most, and only if that is quick. The watcher fills the gaps.
+    Quickly,
     All,
 }
 
@@ -345,7 +349,11 @@ impl Search<'_> {
         let scope = &self.scope.without_remote();
         let replay = async {
             let replay = Replay::plan(scope, Depth::Days, start..end).await?;
-            if replay.origin > start { Ok(Vec::new()) } else { replay.run(scope, &self.normals).await }
+            if replay.origin > start || self.is_too_long(&replay) {
+                Ok(Vec::new())
+            } else {
+                replay.run(scope, &self.normals).await
+            }
         };
         let mut replayed = scope.optional(LATER_FIGURES, Box::pin(replay)).await.unwrap_or_default();
         adopt_ids(&mut replayed, &self.recorded.identities);
@@ -406,6 +414,9 @@ impl Search<'_> {
             let depth = Depth::shortest(wanted.end);
             let shortest = Box::pin(async {
                 let replay = Replay::plan(scope, depth, depth.first_hour(wanted.end)..wanted.end).await?;
+                if self.is_too_long(&replay) {
+                    return Ok(Default::default());
+                }
                 Ok((replay.time.clone(), Box::pin(replay.run(scope, &self.normals)).await?))
             });
 
@@ -429,8 +440,19 @@ impl Search<'_> {
         let scope = &if asks_remote { self.scope.clone() } else { self.scope.without_remote() };
         let depth = if asks_remote { Depth::Since(shortly_before) } else { Depth::Days };
 
-        let minutes = if self.replaying == Replaying::LastDay { DAY } else { Minute::MAX };
+        let minutes = if self.replaying == Replaying::Quickly { DAY } else { Minute::MAX };
         let replay = Replay::plan_last(scope, depth, wanted.clone(), minutes).await?;
+
+        if !asks_remote && self.is_too_long(&replay) {
+            let [start, end] = [wanted.start, wanted.end].map(|minute| rfc_3339(UnixNanos(nanos_of(minute))));
+            let cause =
+                format!("the time from {start} to {end} is not judged yet; `vivace incidents` judges it now");
+            // The records of an idle tenant end with its spans.
+            if !self.recorded.is_idle || !self.recorded.watched.contains(wanted.start) {
+                scope.note_omission(NOT_JUDGED, cause);
+            }
+            return Ok(Default::default());
+        }
 
         let left_out = wanted.start..replay.time.start;
         if !left_out.is_empty() && (replay.is_large || self.has_unwatched_spans(scope, &left_out).await?) {
@@ -447,6 +469,13 @@ impl Search<'_> {
             }
         }
         Ok((replay.time.clone(), Box::pin(replay.run(scope, &self.normals)).await?))
+    }
+
+    /// Whether a page does without a replay. A caller who cannot get records has to wait for it.
+    fn is_too_long(&self, replay: &Replay) -> bool {
+        let caller = &self.scope.caller;
+        let gets_records = !caller.is_masked() && caller.tenants().len() == 1;
+        self.replaying == Replaying::Quickly && gets_records && replay.points() > PAGE_POINTS_MAX
     }
 
     /// Whether an hour of the time may have spans that the watcher has not judged.

@@ -59,7 +59,7 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
     let (shown, mut versions, found) = tokio::try_join!(
         async { Ok(Box::pin(Shown::of(&scope, service)).await) },
         Box::pin(Versions::of(&of_versions, service)),
-        Box::pin(findings_in(&scope, service, DAY, Replaying::LastDay))
+        Box::pin(findings_in(&scope, service, DAY, Replaying::Quickly))
     )?;
 
     let shown =

@@ -48,6 +48,8 @@ pub(super) struct Reader {
     complete_since: Minute,
     /// The times of lost spans.
     losses: Gaps,
+    /// As in its latest totals.
+    has_long_spans: bool,
     /// It shrinks if a query proves too large.
     query_points: u64,
     /// The minutes that lack the spans of damaged files.
@@ -144,6 +146,7 @@ impl Reader {
             until: 0,
             complete_since: 0,
             losses: Gaps::default(),
+            has_long_spans: false,
             query_points: QUERY_POINTS,
             damaged: None,
             memory: scope.engine.memory().empty(Part::Histories),
@@ -185,6 +188,7 @@ impl Reader {
         if self.until < first_minute {
             self.until = first_hour.max(hour_of(self.until));
         }
+        self.has_long_spans = totals.has_long_spans;
         (self.complete_since, self.losses) = complete_minutes(scope, &(first_hour..judged.end));
 
         for (step, end) in [(HOUR, first_minute), (1, judged.end)] {
@@ -328,6 +332,7 @@ impl Reader {
         let is_of_graph = sources == Source::OF_GRAPH;
         for is_unweighted in [false, true] {
             let mut aggregate = self.survey.depth.aggregate(scope, time, step);
+            aggregate.by_end = self.has_long_spans;
             aggregate.extrapolate = !is_unweighted;
             aggregate.accepts_calls = is_of_graph;
             aggregate.within = if is_of_graph { self.survey.graph_filter.clone() } else { kept_spans(scope) };

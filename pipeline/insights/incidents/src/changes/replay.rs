@@ -75,6 +75,11 @@ impl Replay {
         Ok(Self { depth, totals, time, origin, is_large })
     }
 
+    /// About how many points it judges, with those of its warm-up.
+    pub(super) fn points(&self) -> u64 {
+        self.totals.points(1).range(hour_of(self.origin)..).map(|(_, points)| points).sum()
+    }
+
     /// The incidents from its origin on, as they were known at its end.
     pub(super) async fn run(&self, scope: &Scope, normals: &Normals) -> Result<Vec<Incident>, QueryError> {
         let end = self.time.end;

@@ -17,8 +17,6 @@ use vivace_traceql_syntax::ast::{Intrinsic, Pipeline};
 
 use super::steps::Steps;
 
-/// SDKs and collectors send in batches, so the spans of this last time are still arriving.
-pub(super) const EXPORT_DELAY: u64 = 15 * SECOND;
 /// A step is complete if spans are still arriving for at most one part in so many of it.
 const UNSETTLED_ONE_IN: u64 = 20;
 /// A step that the end of the range cuts has a rate if at least one part in so many of it is left.
@@ -315,7 +313,7 @@ impl Frame {
             .unwrap_or_default();
 
         let range = scope.range.start.0..scope.range.end.0;
-        let arrived = scope.now().0.saturating_sub(EXPORT_DELAY);
+        let arrived = scope.arrived_until().0;
         Self { settled: arrived.min(steps.end()), steps: Arc::new(steps), active, arrived, range }
     }
 

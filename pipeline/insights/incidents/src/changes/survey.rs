@@ -222,6 +222,7 @@ async fn undivided_services(
 ) -> Result<Undivided, QueryError> {
     let mut aggregate = aggregate(scope, time, HOUR);
     aggregate.grid = None;
+    aggregate.by_end = false;
     let requests = Pipeline::filter(kept_spans(scope)).and(is_request());
     let operations = aggregate.count(requests, &Sender::attributes_and([Intrinsic::Operation.into()]));
     let groups = exact_groups(scope, aggregate).await?;

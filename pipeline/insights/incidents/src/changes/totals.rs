@@ -15,11 +15,17 @@ use crate::records::{GROWTH_ONE_IN, Watched};
 
 /// Typical number of series of a busy service, for estimates of costs.
 const SERIES_PER_SERVICE: u64 = 20;
+/// Scanning so many spans for all series costs about as much as judging a point.
+const SCANNED_SPANS_PER_POINT: u64 = 2;
 
 /// Spans by service, and by the first minute of their step.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Totals {
     pub(super) senders: BTreeMap<Sender, BTreeMap<Minute, u64>>,
+    /// Without long spans, further queries of the time save the pass for their ends.
+    pub(super) has_long_spans: bool,
+    /// The points of earlier minutes take scans.
+    coarse_until: Minute,
 }
 
 impl Totals {
@@ -29,9 +35,11 @@ impl Totals {
         aggregate.extrapolate = false;
         let all = aggregate.count(Pipeline::filter([]), &Sender::attributes_and([]));
         let groups = exact_groups(scope, aggregate).await?;
+        let coarse_until = minute_of(scope.engine.coarse_until(&scope.caller).await.0);
 
         compute(move || {
-            let mut totals = Self::default();
+            let mut totals =
+                Self { has_long_spans: groups.has_long_spans(), coarse_until, ..Self::default() };
             for group in groups.of(all) {
                 let steps = totals.senders.entry(Sender::of(group)).or_default();
                 for (step, stats) in group.intervals {
@@ -66,12 +74,15 @@ impl Totals {
         self.senders.values().filter_map(|steps| steps.keys().next().copied()).min()
     }
 
-    /// For totals by the hour: about how many points all series have in each hour, at a step.
+    /// For totals by the hour: about how many points all series have in each hour, at a step. Where these take a
+    /// scan, they count for more.
     pub(super) fn points(&self, step: Minute) -> BTreeMap<Minute, u64> {
         let points_max = SERIES_PER_SERVICE * u64::from(HOUR / step);
         let mut points = BTreeMap::new();
         for (hour, spans) in self.senders.values().flatten() {
-            *points.entry(*hour).or_default() += points_max.min(*spans);
+            let scanned = if step < HOUR && *hour < self.coarse_until { *spans } else { 0 };
+            *points.entry(*hour).or_default() +=
+                points_max.min(*spans).max(scanned / SCANNED_SPANS_PER_POINT);
         }
         points
     }
@@ -137,7 +148,7 @@ mod tests {
             let service = Service { name: (*name).to_owned(), namespace: None };
             (Sender { environment: None, service }, [0, HOUR, 2 * HOUR].into_iter().zip(*spans).collect())
         });
-        Totals { senders: senders.collect() }
+        Totals { senders: senders.collect(), ..Totals::default() }
     }
 
     #[test]

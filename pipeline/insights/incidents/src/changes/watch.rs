@@ -28,7 +28,7 @@ use super::totals::Totals;
 use super::upgrade::Upgrade;
 use crate::records::{Detection, Recorded, StallCause, Watched, WithDetection, time_of};
 
-/// The last minutes that each round judges again, because their long and late spans still arrive.
+/// The last minutes that each round judges again, because their late spans still arrive.
 const UNSETTLED: Minute = 15;
 /// The points that rewinds may read in a minute on average, so that a steady back-fill takes a small share of a core.
 const REWOUND_POINTS: u64 = 200_000;
@@ -46,15 +46,12 @@ pub struct Watch {
     /// The spans before it, and the minutes after it, as the reader has them.
     settled: Watched,
     unsettled: Totals,
-    /// The reader's roles are provisional from this minute on.
-    provisional: Option<Minute>,
     /// The first hour that has gained spans, while the rewind has to wait.
     back_filled: Option<Minute>,
     next_rewind: Minute,
     /// Until this minute, earlier days are not read, because that has just failed.
     shallow_until: Minute,
-    /// The last round, and the time of its snapshot. Only a busy tenant has one.
-    last: Option<(Round, Option<UnixNanos>)>,
+    last: Option<Round>,
 }
 
 /// What a watcher stores, so that any process can go on.
@@ -72,6 +69,9 @@ pub struct Progress {
     #[serde(default)]
     format: String,
     upgrade: Option<Upgrade>,
+    /// Whether no round has found spans of the last hour or two. The end of an import is no outage.
+    #[serde(default)]
+    is_import: bool,
 }
 
 /// The checkpoints that release 0.6 has stored. Their roles are outdated, so only their minute is read.
@@ -146,7 +146,6 @@ impl Watch {
             checkpoint: 0,
             settled: Watched::default(),
             unsettled: Totals::default(),
-            provisional: None,
             back_filled: None,
             next_rewind: 0,
             shallow_until: 0,
@@ -162,7 +161,7 @@ impl Watch {
 
     /// Whether another round would only repeat the last.
     pub fn is_current(&self) -> bool {
-        self.last.as_ref().is_some_and(|(last, _)| last.has_judged(minute_of(self.due_until().0)))
+        self.last.as_ref().is_some_and(|last| last.has_judged(minute_of(self.due_until().0)))
     }
 
     /// Frees the histories. The next round reads them again.
@@ -180,25 +179,13 @@ impl Watch {
         answers: &[IncidentAnswer],
     ) -> Result<Round, QueryError> {
         let range = UnixNanos(0)..self.engine.now();
-        let last = self.last.as_ref().filter(|(last, _)| progress.as_ref() == Some(&last.progress));
-
-        // A read costs by its series and partitions, so late spans wait for the next minute. The clock is asked first,
-        // because a snapshot may have to count the tail.
-        if let Some((last, _)) = last
-            && last.has_judged(minute_of(self.due_until().0))
-        {
-            return Ok(last.clone());
-        }
-
-        let caller = self.engine.with_snapshot(&self.caller, &range).await?;
+        let caller = self.engine.with_as_of(&self.caller, &range).await?;
         let scope = Scope::new(&self.engine, &caller, range).with_detection(self.detection.clone());
         let scope = scope.extrapolating(true);
 
-        // A snapshot is some seconds old, so it may lack the new minute.
-        if let Some((last, known_until)) = last
-            && let Some(as_of) = caller.as_of()
-            && (as_of <= known_until.unwrap_or(last.judged.end) || last.has_judged(judged_until(&scope)))
-        {
+        // A read costs by its series and partitions, so late spans wait for the next minute.
+        let last = self.last.as_ref().filter(|last| progress.as_ref() == Some(&last.progress));
+        if let Some(last) = last.filter(|last| last.has_judged(judged_until(&scope))) {
             return Ok(last.clone());
         }
 
@@ -208,11 +195,11 @@ impl Watch {
         }
 
         let round = self.deepest_round(&scope, progress, answers).await?;
-        self.last = Some((round.clone(), caller.as_of()));
+        self.last = Some(round.clone());
         Ok(round)
     }
 
-    /// Replays the newest time that the records lack, within `time` and before the last day, which rounds judge.
+    /// Replays the newest time that the records lack, within `time`.
     ///
     /// # Errors
     /// When the spans cannot be read completely.
@@ -224,8 +211,8 @@ impl Watch {
         let scope = Scope::new(&self.engine, &self.caller, UnixNanos(0)..self.engine.now());
         let scope = scope.with_detection(self.detection.clone()).extrapolating(true);
 
-        let end = minute_of(time.end.0).min(judged_until(&scope).saturating_sub(DAY));
-        let filled = Box::pin(fill_gap(&scope, recorded, minute_of(time.start.0)..end)).await?;
+        let filled =
+            Box::pin(fill_gap(&scope, recorded, minute_of(time.start.0)..minute_of(time.end.0))).await?;
         require_complete(&scope)?;
         Ok(filled)
     }
@@ -262,6 +249,7 @@ impl Watch {
         answers: &[IncidentAnswer],
     ) -> Result<Round, QueryError> {
         let mut lateness = progress.as_ref().map(|progress| progress.lateness.clone()).unwrap_or_default();
+        let was_import = progress.as_ref().is_none_or(|progress| progress.is_import);
         let (stored, upgrade) =
             progress.map(|progress| progress.upgraded(depth, judged_until(scope))).unwrap_or_default();
         let stored_next = stored.as_ref().map(|checkpoints| checkpoints.next);
@@ -271,7 +259,9 @@ impl Watch {
         // Totals are read before the series, so that the next round notices any span that these lack.
         let recent = stored_next.unwrap_or(settled).max(until.saturating_sub(DAY))..until;
         let mut hours = depth.totals(scope, &recent).await?;
-        let mut minutes = Totals::of(scope, depth.aggregate(scope, &recent, 1)).await?;
+        let mut by_minute = depth.aggregate(scope, &recent, 1);
+        by_minute.by_end = hours.has_long_spans;
+        let mut minutes = Totals::of(scope, by_minute).await?;
         require_complete(scope)?;
 
         let all_hours = hours.watched(&(depth.first_hour(recent.start)..until));
@@ -291,7 +281,7 @@ impl Watch {
         }
 
         // A back-fill says nothing about the delay of live spans.
-        if let Some((last, _)) = self.last.as_ref().filter(|_| origin.is_none()) {
+        if let Some(last) = self.last.as_ref().filter(|_| origin.is_none()) {
             lateness.learn(&self.unsettled, &minutes, minute_of(last.judged.end.0));
         }
         lateness.retain(&hours);
@@ -299,10 +289,6 @@ impl Watch {
         let mut reader = self.take_reader(scope, depth, shared_names, &judged).await?;
         reader.watermarks = lateness.advance(&reader.survey.shared_names, &(settled..until));
         let changed = minutes.grown(&self.unsettled).map(|(_, minute)| minute).min().unwrap_or(until);
-        // Final roles change no total.
-        let provisional = scope.caller.provisional_since().map(|since| minute_of(since.0));
-        let finalized = self.provisional.filter(|earlier| Some(*earlier) != provisional);
-        let changed = finalized.map_or(changed, |since| changed.min(since.max(judged.start)));
         minutes.restore(&self.unsettled, changed);
         reader.forget_from(changed);
 
@@ -331,6 +317,11 @@ impl Watch {
         incidents.extend(present.open().filter(|incident| reader.is_credible(incident)).cloned());
 
         Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await;
+        let is_import =
+            was_import && hours.points(HOUR).range(hour_of(until).saturating_sub(HOUR)..).next().is_none();
+        for incident in &mut incidents {
+            incident.is_withheld |= is_import;
+        }
         require_complete(scope)?;
 
         if origin.is_some() {
@@ -342,7 +333,6 @@ impl Watch {
         self.checkpoint = checkpoints.next;
         self.note_settled(minutes.subtracted_from(all_hours, checkpoints.next), &judged);
         self.unsettled = minutes;
-        self.provisional = provisional;
 
         let format = vivace_rollups::FORMAT.to_owned();
         Ok(Round {
@@ -353,6 +343,7 @@ impl Watch {
                 ignored: self.ignored(),
                 format,
                 upgrade,
+                is_import,
                 ..Progress::default()
             },
             judged: time_of(&judged),

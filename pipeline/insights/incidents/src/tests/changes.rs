@@ -197,7 +197,7 @@ async fn a_month_that_takes_too_long_says_so_and_has_its_own_rates() {
     let caller = Caller { fixture, range: NOW.0 - 30 * DAY..NOW.0, mask: None };
 
     let answer = caller.get("/api/changes?").await;
-    assert!(answer["message"].as_str().unwrap().contains("earlier incidents may be missing"), "{answer}");
+    assert!(answer["message"].as_str().unwrap().contains("may be missing: that took too long"), "{answer}");
     assert!(answer["comparedSinceMs"].as_u64().unwrap() * 1_000_000 > NOW.0 - 2 * DAY);
     assert_eq!(answer["changes"], json!([]));
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
-use tracing::warn;
 use vivace_api::answers::IncidentAnswer;
 use vivace_model::{TenantId, UnixNanos, causes};
 
@@ -15,7 +14,7 @@ use super::retention;
 use super::shared::{Shared, TURN_EVERY};
 use crate::changes::{FilledGap, Recorded, Watch};
 
-/// A gap takes a few seconds, so filling takes a small share of a core.
+/// The interval of looking for a gap. While there are any, each round is followed by one, which takes a few seconds.
 pub(super) const FILL_EVERY: Duration = Duration::from_mins(15);
 
 /// Replays the newest gap, if there is one. A replay that fails or runs out of time goes on in the next attempt.
@@ -25,10 +24,13 @@ pub(super) async fn replay_newest(
     watch: &Watch,
     records: &TenantRecords,
     answers: Arc<[IncidentAnswer]>,
-) -> Option<FilledGap> {
+) -> Result<Option<FilledGap>, String> {
     // The state replaces the incidents of the snapshot from then on.
-    let end = UnixNanos::from_millis(millis(records.recent()?.since));
-    let time = retention::first_span(&shared.api.engine, tenant)?..end;
+    let end = records.recent().map(|recent| UnixNanos::from_millis(millis(recent.since)));
+    let Some((start, end)) = retention::first_span(&shared.api.engine, tenant).zip(end) else {
+        return Ok(None);
+    };
+    let time = start..end;
     let recorded = Recorded {
         incidents: records.incidents().cloned().collect(),
         identities: records.identities().cloned().collect(),
@@ -39,11 +41,6 @@ pub(super) async fn replay_newest(
     };
 
     let _permit = shared.looks.acquire().await;
-    let error = match timeout(TURN_EVERY, Box::pin(watch.fill_gap(recorded, time))).await {
-        Ok(Ok(filled)) => return filled,
-        Ok(Err(error)) => causes(&error),
-        Err(elapsed) => causes(&elapsed),
-    };
-    warn!(%tenant, error, "cannot look for the incidents of earlier days, so pages lack them for now");
-    None
+    let filled = timeout(TURN_EVERY, Box::pin(watch.fill_gap(recorded, time))).await;
+    filled.map_err(|elapsed| causes(&elapsed))?.map_err(|error| causes(&error))
 }

@@ -46,6 +46,8 @@ pub(super) struct Reporter {
     unrecorded: Watched,
     next_snapshot: UnixNanos,
     next_fill: UnixNanos,
+    /// Whether earlier time is likely to be unjudged. The tenant is not idle meanwhile.
+    has_gaps: bool,
     /// Whether the last report has stored a snapshot.
     is_compacted: bool,
     /// The resource attributes of the services with urgent incidents, by environment and service.
@@ -74,6 +76,7 @@ impl Reporter {
             unrecorded: Watched::default(),
             next_snapshot: UnixNanos(0),
             next_fill: UnixNanos(0),
+            has_gaps: false,
             is_compacted: false,
             attributes: BTreeMap::new(),
         }
@@ -103,6 +106,7 @@ impl Reporter {
         self.rules.refresh(&self.shared, &self.tenant).await;
         let records = self.documents.lock().await.records();
         round.is_rewound
+            || self.has_gaps
             || self.rules.has_any()
             || !round.incidents.is_empty()
             || records.state.has_open_work()
@@ -150,6 +154,7 @@ impl Reporter {
             return;
         }
         self.next_fill = now.after(FILL_EVERY);
+        self.has_gaps = false;
 
         let mut documents = self.documents.lock().await;
         if !retention::has_room(&documents) {
@@ -159,7 +164,16 @@ impl Reporter {
         drop(documents);
 
         let answers = Arc::clone(&self.answers);
-        let Some(gap) = gaps::replay_newest(shared, tenant, watch, &records, answers).await else { return };
+        let replayed = gaps::replay_newest(shared, tenant, watch, &records, answers).await;
+        self.has_gaps = !matches!(replayed, Ok(None));
+        let gap = match replayed {
+            Ok(None) => return,
+            Ok(Some(gap)) => gap,
+            Err(error) => {
+                return warn!(%tenant, error, "cannot judge earlier time, so pages lack its incidents for now");
+            }
+        };
+        self.next_fill = now;
 
         // A redaction or a takeover meanwhile shows in the snapshot.
         let _permit = shared.exchanges.acquire().await;
@@ -280,7 +294,7 @@ impl Reporter {
         let Look::Judged { round, .. } = look else { return Some(claims) };
         self.progress = Some(round.progress);
         if round.is_rewound {
-            self.next_fill = now;
+            (self.has_gaps, self.next_fill) = (true, now);
         }
         self.is_compacted = false;
         if round.is_rewound || self.next_snapshot <= now {

@@ -26,14 +26,14 @@ use super::stores::IncidentStores;
 use super::tenant_watcher::TenantWatcher;
 use super::{old_journal, retention};
 
-/// Maximum age of the newest span of a tenant that begins to be watched. An import of older ones is no silence.
+/// A tenant begins to be watched if it has got spans within this time.
 const ACTIVE_WITHIN: Duration = Duration::from_hours(1);
 /// Time after its last span for which a tenant is still watched. A daily job has then missed three runs.
 const IDLE_MAX: Duration = Duration::from_hours(4 * 24);
 /// Interval of reading the states of all tenants, to find open incidents and expired records of inactive ones.
 const SWEEP_EVERY: Duration = Duration::from_hours(6);
 
-/// The time of the newest stored span of each tenant.
+/// When each tenant has last got spans.
 type LastSpans = BTreeMap<TenantId, UnixNanos>;
 
 /// Watches for incidents.
@@ -102,13 +102,14 @@ impl Watcher {
         }
     }
 
-    /// A span of the future counts from the time at which it was stored.
+    /// A merged block says only when its spans ended. One of the future counts from the time of the merge.
     fn last_spans(&self) -> LastSpans {
         let mut last_spans = LastSpans::new();
         for partition in self.shared.api.engine.partitions() {
             for block in partition.live().iter() {
                 let last = last_spans.entry(block.tenant.clone()).or_default();
-                *last = block.end_max.min(block.created).max(*last);
+                let stored = if block.level == 0 { block.created } else { block.end_max.min(block.created) };
+                *last = stored.max(*last);
             }
         }
         last_spans

@@ -317,8 +317,8 @@ fn unconfirmed(notice: &Notice) -> Change {
     }
 }
 
-/// The watch is the operator's, so it sees all spans of a tenant. It leaves a Tempo in peace, and shares the
-/// counted tail with the viewers.
+/// The watch is the operator's, so it sees all spans of a tenant. It leaves a Tempo in peace, and does not
+/// scan the tail of a busy tenant.
 pub(super) fn caller_for(tenant: &TenantId) -> Caller {
     Caller::new(vec![tenant.clone()], None).without_remote().with_max_age(Caller::AGE_MAX)
 }

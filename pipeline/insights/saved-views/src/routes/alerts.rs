@@ -116,8 +116,8 @@ async fn preview(request: ApiRequest, params: PreviewParameters) -> Summary<Aler
         .take(1)
         .collect();
     let now = api.now();
-    // As the watcher does, it leaves a Tempo in peace, and shares the counts of the newest minutes.
-    let caller = caller.without_remote().with_max_age(Caller::AGE_MAX);
+    // As the watcher does, it leaves a Tempo in peace.
+    let caller = alerts::caller_at(&caller.without_remote(), now);
     let scope = Scope::of(api, &caller, now.before(DEFAULT_LOOKBACK)..now).listing();
 
     let analysis =

@@ -68,7 +68,6 @@ fn every_kind_of_job_arrives_as_it_was_sent() {
         named_trace(&["shop", "mail"]),
         subjob(),
         Task::Draw(Draw { blocks: blocks(), picks: RowGroupPicks { first: 0.5, step: 2.0 } }),
-        Task::Tail(internal::TailJob::default()),
         Task::Fetch(TraceFetch {
             sources: sources(&["shop", "mail"]),
             near: Some(UnixNanos(5)..UnixNanos(25)),

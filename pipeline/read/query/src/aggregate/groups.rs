@@ -18,6 +18,8 @@ pub struct Groups {
     /// The attributes and the table of each grouping.
     by: Vec<Vec<Attribute>>,
     tables: Vec<GroupTable>,
+    /// For an aggregate by the end: the long spans of each grouping. Their keys have the end as a further label.
+    long_tables: Vec<GroupTable>,
     error_tables: Vec<Arc<[u8]>>,
     sampling: Sampling,
     pub(super) memory: MemoryPermit,
@@ -38,16 +40,25 @@ impl Groups {
         Self {
             by: aggregate.groupings.iter().map(|grouping| grouping.by.clone()).collect(),
             tables: Vec::new(),
+            long_tables: Vec::new(),
             error_tables: Vec::new(),
             sampling: Sampling::default(),
             memory: MemoryPermit::default(),
         }
     }
 
-    /// The groups of a grouping. Their order depends on that of the jobs.
+    /// The groups of a grouping. Their order depends on that of the jobs. In an aggregate
+    /// [by the end](Aggregate::by_end), several may have the same labels.
     pub fn of(&self, grouping: GroupingId) -> impl Iterator<Item = Group<'_>> {
         let by = &self.by[grouping.0];
-        self.tables[grouping.0].groups().map(move |(key, intervals)| Group { by, key, intervals })
+        let long = self.long_tables.get(grouping.0).into_iter().flat_map(GroupTable::groups);
+        let all = self.tables[grouping.0].groups().chain(long.filter(|(_, intervals)| !intervals.is_empty()));
+        all.map(move |(key, intervals)| Group { by, key, intervals })
+    }
+
+    /// Whether an aggregate by the end has found a long span.
+    pub fn has_long_spans(&self) -> bool {
+        self.long_tables.iter().any(|table| table.groups().next().is_some())
     }
 
     /// The errors that counts have for an aggregate of [origins](Aggregate::origins), as encoded tables. The groups
@@ -91,6 +102,18 @@ impl Groups {
         self.sampling.sampled && self.sampling.unweighted
     }
 
+    /// Takes over the groups of long spans. `interval_of` gets their last label.
+    pub(super) fn add_long_spans(&mut self, long: Self, interval_of: impl Fn(&LabelKey) -> Option<u32>) {
+        self.sampling.sampled |= long.sampling.sampled;
+        self.sampling.unweighted |= long.sampling.unweighted;
+        self.memory.merge(long.memory);
+
+        self.long_tables = long.tables;
+        for (table, by) in self.long_tables.iter_mut().zip(&self.by) {
+            table.move_groups(|key| interval_of(key.label(by.len())));
+        }
+    }
+
     /// Takes over the tables of a pass, which has the next groupings.
     pub(super) fn add_tables(&mut self, merger: SeriesMerger) {
         self.sampling.sampled |= merger.sampling().sampled;
@@ -109,7 +132,7 @@ impl<'a> Group<'a> {
 
     /// Its values of all attributes of the grouping, in their order.
     pub fn labels(&self) -> Vec<LabelKey> {
-        self.key.labels().cloned().collect()
+        self.key.labels().take(self.by.len()).cloned().collect()
     }
 
     /// The same value as a literal of TraceQL.

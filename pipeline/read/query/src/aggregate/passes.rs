@@ -164,6 +164,7 @@ impl PassPlanner {
         let range = UnixNanos(time.start)..UnixNanos(time.end);
         let mut search = SearchQuery::new(&self.caller, &restricted, Some(range), Kind::Series(kind))?;
 
+        search.ends_since = self.aggregate.ends_since;
         if self.aggregate.accepts_calls {
             search.accept_calls();
         }

@@ -19,6 +19,11 @@ pub struct Aggregate {
     pub lookback: Duration,
     /// The intervals of each group; none: a single one.
     pub grid: Option<Grid>,
+    /// Whether a [long span](vivace_model::span_time::LONG_SPAN_NANOS) counts when it ends, and not when it starts.
+    /// That takes a further pass.
+    pub by_end: bool,
+    /// Only in that pass: all its spans end at this time or later.
+    pub(super) ends_since: UnixNanos,
     /// The field that says whether a span has failed: `span:outcome`, or `status`, which needs no other column.
     pub errors_by: Intrinsic,
     /// Whether a sampled span counts for all the spans that it stands for.
@@ -85,6 +90,8 @@ impl Aggregate {
             within: None,
             lookback: Duration::ZERO,
             grid: None,
+            by_end: false,
+            ends_since: UnixNanos(0),
             errors_by: Intrinsic::Outcome,
             extrapolate: false,
             estimate: false,

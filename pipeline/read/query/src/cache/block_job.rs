@@ -82,14 +82,9 @@ impl BlockJob {
             set_time(&mut search, &(time.start.0..time.end.0));
         }
 
-        let mut without_contents = counts.clone();
-        for tail in &mut without_contents.tails {
-            tail.file.clear();
-        }
-        let named = Job { search: search.clone(), task: Task::Rollups(without_contents) };
-        let key = CacheKey(named.into_message().encode_to_vec());
-
-        Some(Self { job: Job { search, task: Task::Rollups(counts.clone()) }, key, interval_offset })
+        let job = Job { search, task: Task::Rollups(counts.clone()) };
+        let key = CacheKey(job.clone().into_message().encode_to_vec());
+        Some(Self { job, key, interval_offset })
     }
 
     /// A job of stored samples, for blocks whose spans start in `time`. Its key has the digests and the tier.

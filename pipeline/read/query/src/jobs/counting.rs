@@ -140,20 +140,17 @@ impl Engine {
         }
 
         let tenants = query.caller.tenants();
-        let range = UnixNanos(query.search.start)..UnixNanos(query.search.end);
         if is_retry {
             self.counts.refresh(&self.views, tenants).await;
-        } else if self.suits_counts(query).await
-            && let Some(snapshot) = self.snapshot(&query.caller, &range).await?
-        {
-            // Gaps take nothing from the snapshot, so any View will do for their scans.
-            basis.view = self.views.current()?;
-            basis.counts.push(snapshot.counts.clone());
-            basis.freshness.as_of = Some(snapshot.as_of);
-            return Ok(basis);
         }
-
         (basis.view, basis.counts) = self.counts.read(&self.views, tenants).await?;
+
+        if self.suits_counts(query).await {
+            basis.freshness.as_of = self.as_of(&query.caller, &basis.counts, UnixNanos(query.search.start));
+            for counts in &mut basis.counts {
+                counts.as_of = basis.freshness.as_of;
+            }
+        }
         Ok(basis)
     }
 

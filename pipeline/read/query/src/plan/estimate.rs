@@ -15,7 +15,7 @@ use vivace_proto::internal::SampleRate;
 use super::planner::{Planner, SearchQuery};
 use super::scope::{BLOCK_LENGTH_MAX, ROW_GROUP_ROWS, Window};
 use super::work::{Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
-use crate::plan_report::{Amount, Reason, Rejection, Usage};
+use crate::plan_report::{Amount, Usage};
 use crate::view::PlannedPartition;
 
 /// The spans of a stretched block are taken to lie within this time. Blocks have a limited size, so the guess may move
@@ -231,9 +231,7 @@ impl Usage {
 
         let scanned: f64 = plan.jobs.iter().map(|work| work.scan_spans(estimator)).sum();
         let inspected: f64 = plan.jobs.iter().map(|work| work.inspected_spans(estimator)).sum();
-        // The spans of a snapshot are counted before the plan is made.
-        let is_costly = |rejection: &&Rejection| scanned > 0.0 || rejection.reason == Reason::TailMemory;
-        for rejection in plan.rejections.iter().filter(is_costly) {
+        for rejection in plan.rejections.iter().filter(|_| scanned > 0.0) {
             *self.rejected_spans.entry(rejection.clone()).or_default() += inspected;
         }
 

@@ -27,7 +27,8 @@ pub(super) fn block(end: u64) -> BlockMeta {
         start_min: end,
         end_max: end,
         created: end,
-        kept_minutes: vivace_ledger::KeptMinutes(0),
+        kept_minutes: vivace_ledger::Hint(0),
+        backlog_seconds: vivace_ledger::Hint(0),
     }
 }
 

@@ -13,6 +13,7 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{DurationBounds, Search, SeriesKind};
 use vivace_rollups::Times;
+use vivace_traceql_evaluation::joins::PARENT_REACH;
 use vivace_traceql_evaluation::{RollupNeeds, TraceOrder};
 use vivace_traceql_results::LocalDays;
 use vivace_traceql_syntax::ast::{Attribute, Body, Query};
@@ -31,6 +32,8 @@ pub(crate) struct SearchQuery {
     /// The tree of its query. Only queriers have to parse the text in `search`.
     pub(crate) tree: Arc<Query>,
     pub(crate) blocks: Window,
+    /// Its filter selects no span that ends earlier, so blocks that do are not read.
+    pub(crate) ends_since: UnixNanos,
     pub(crate) portion: Portion,
     /// The steps of its series, if they follow a time zone. `search` then has steps of their usual length.
     pub(crate) days: Option<LocalDays>,
@@ -205,17 +208,22 @@ impl Remainder {
 impl Planner<'_> {
     /// The blocks of a window that can be read, newest first.
     pub(super) fn blocks(&self, window: &Window) -> Vec<Arc<BlockMeta>> {
-        let mut blocks: Vec<_> =
-            self.tenants.iter().flat_map(|tenant| self.blocks_of(tenant, window)).collect();
-        blocks.retain(|block| self.partition.reads(block));
-        blocks.sort_by_key(|block| Reverse(block.end_max));
-        blocks
+        self.blocks_ending_since(window, self.query.ends_since)
     }
 
     /// The blocks of a window that are not among `near`.
     pub(super) fn other_blocks(&self, window: &Window, near: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
         let near: HashSet<_> = near.iter().map(|block| block.id).collect();
-        self.blocks(window).into_iter().filter(|block| !near.contains(&block.id)).collect()
+        let blocks = self.blocks_ending_since(window, self.query.ends_since.before(PARENT_REACH));
+        blocks.into_iter().filter(|block| !near.contains(&block.id)).collect()
+    }
+
+    fn blocks_ending_since(&self, window: &Window, since: UnixNanos) -> Vec<Arc<BlockMeta>> {
+        let mut blocks: Vec<_> =
+            self.tenants.iter().flat_map(|tenant| self.blocks_of(tenant, window)).collect();
+        blocks.retain(|block| self.partition.reads(block) && block.end_max >= since);
+        blocks.sort_by_key(|block| Reverse(block.end_max));
+        blocks
     }
 
     /// Why a block has no digest.

@@ -1,4 +1,4 @@
-//! Scans what rollups lack of one partition: the gaps, and the tail unless that is counted.
+//! Scans what rollups lack of one partition: the gaps, and the tail unless the caller does without it.
 //!
 //! ```text
 //!                                  │ counted │ gap │ counted │ from the watermark on
@@ -60,10 +60,11 @@ impl Planner<'_> {
         jobs.iter().any(|work| !work.out_of_range().is_empty() && work.scan_spans(self.estimator()) > 0.0)
     }
 
-    /// The tail of the partition; none if that is counted.
+    /// The tail of the partition; none if the caller does without it.
     pub(super) fn tail<'r>(&self, remainder: &'r Remainder) -> Option<&'r Tail> {
         let counts = &remainder.counts;
-        counts.coverage.tails.get(&self.partition.state.partition()).filter(|_| counts.tail.is_none())
+        let tail = counts.coverage.tails.get(&self.partition.state.partition())?;
+        counts.as_of.is_none_or(|as_of| tail.complete_until < as_of).then_some(tail)
     }
 
     /// Whether a time is a gap of the rollups, and those of the partition have passed it.
@@ -197,8 +198,8 @@ impl Planner<'_> {
 
     pub(super) fn uncounted_blocks(&self, remainder: &Remainder, time: &TimeRange) -> Blocks {
         let all = self.tail(remainder).into_iter().flat_map(|tail| &tail.uncounted);
-        let mut blocks: Blocks =
-            all.filter(|block| block.overlaps(time) && self.partition.reads(block)).cloned().collect();
+        let needed = all.filter(|block| block.overlaps(time) && block.end_max >= self.query.ends_since);
+        let mut blocks: Blocks = needed.filter(|block| self.partition.reads(block)).cloned().collect();
         blocks.sort_by_key(|block| Reverse(block.end_max));
         blocks
     }

@@ -11,7 +11,7 @@ use vivace_model::time_units::{DAY, HOUR};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{CountFile, CountsJob, Gap};
-use vivace_rollups::{Coverage, Times, UsableFile};
+use vivace_rollups::{Coverage, DayFiles, Times, UsableFile};
 use vivace_traceql_evaluation::joins::PARENT_REACH;
 
 use super::estimate::Estimator;
@@ -54,6 +54,7 @@ impl RollupPlanner<'_> {
         let counts = counts.ok_or(Reason::NoDigest)?;
 
         let mut time = self.query.range();
+        time.start = time.start.max(self.first_start(&counts.tenant)).min(time.end);
         if matches!(counted, Counted::Durations { .. }) {
             slowest::check(self.query, self.config, self.spans_by_partition(&time).iter().sum())?;
             let states: Vec<_> = self.partitions.iter().map(|partition| partition.state.clone()).collect();
@@ -63,11 +64,10 @@ impl RollupPlanner<'_> {
         let times = Times::from(time.start.0..time.end.0);
         let stale = self.stale_times(&counts.coverage, &times);
 
-        let days_of_tail = counts.tail.iter().flat_map(|tail| tail.keys());
-        let days: BTreeSet<u32> = counts.coverage.days.keys().chain(days_of_tail).copied().collect();
         let valid = times.difference(&stale);
+        let days = counts.coverage.days.iter();
         let mut reads: Vec<_> =
-            days.into_iter().filter_map(|day| self.day_job(counts, day, &valid)).collect();
+            days.filter_map(|(day, files)| self.day_job(counts, *day, files, &valid)).collect();
         let is_total = matches!(&self.query.search.kind, Some(Kind::Series(kind)) if kind.intervals == 1);
         if is_total && matches!(counted, Counted::Tables(_)) {
             reads = by_week(reads);
@@ -84,7 +84,7 @@ impl RollupPlanner<'_> {
             time,
             gaps: Vec::new(),
             bounds: Vec::new(),
-            reasons: BTreeSet::from_iter(counts.lacks_running_counts.then_some(Reason::TailMemory)),
+            reasons: BTreeSet::new(),
             unanswered_days: jobs.len(),
             counted_days: 0,
         };
@@ -164,6 +164,19 @@ impl RollupPlanner<'_> {
         joined.into_iter().collect()
     }
 
+    /// No span that the query selects in blocks starts earlier. It is a whole hour, so that it cuts no period.
+    fn first_start(&self, tenant: &TenantId) -> UnixNanos {
+        if self.query.ends_since == UnixNanos(0) {
+            return UnixNanos(0);
+        }
+
+        let ends = self.query.ends_since..UnixNanos(u64::MAX);
+        let blocks =
+            self.partitions.iter().flat_map(|partition| partition.state.blocks(tenant, Some(ends.clone())));
+        let first = blocks.map(|block| block.start_min).fold(ends.start, Ord::min);
+        UnixNanos(first.0 / HOUR * HOUR)
+    }
+
     fn has_blocks(&self, tenant: &TenantId, time: &TimeRange) -> bool {
         self.partitions
             .iter()
@@ -171,25 +184,25 @@ impl RollupPlanner<'_> {
     }
 
     /// None if the day has no counts of the `valid` times.
-    fn day_job(&self, counts: &TenantRollups, day: u32, valid: &Times) -> Option<RollupRead> {
+    fn day_job(
+        &self,
+        counts: &TenantRollups,
+        day: u32,
+        files: &DayFiles,
+        valid: &Times,
+    ) -> Option<RollupRead> {
         let start = u64::from(day).saturating_mul(DAY);
         let times = valid.intersection(&Times::from(start..start.saturating_add(DAY)));
         let time = UnixNanos(times.ranges().first()?.start)..UnixNanos(times.ranges().last()?.end);
 
-        let mut job = CountsJob {
+        let job = CountsJob {
             times: times.ranges().iter().map(|&Range { start, end }| Gap { start, end }).collect(),
-            tails: counts.tail.as_ref().and_then(|tail| tail.get(&day)).cloned().unwrap_or_default(),
+            files: files_during(counts, &files.files, &time),
+            summarized: files_during(counts, &files.summarized, &time),
             attributes: counts.catalog.attributes().to_vec(),
             origins: self.query.suits.counts_errors(),
-            ..CountsJob::default()
         };
-        if let Some(day) = counts.coverage.days.get(&day) {
-            job.files = files_during(counts, &day.files, &time);
-            job.summarized = files_during(counts, &day.summarized, &time);
-        }
-
-        let has_counts = !job.files.is_empty() || !job.tails.is_empty();
-        has_counts.then_some(RollupRead { job, time })
+        (!job.files.is_empty()).then_some(RollupRead { job, time })
     }
 
     /// Whether scanning these gaps costs less than scanning all of the time. Where spans are sparse, many scans of gaps
@@ -219,10 +232,10 @@ fn by_week(mut days: Vec<RollupRead>) -> Vec<RollupRead> {
     weeks.map(joined_days).chain(last).collect()
 }
 
-/// None unless it reads a whole day, from stored files.
+/// None unless it reads a whole day.
 fn week_of(day: &RollupRead) -> Option<u64> {
     let is_whole = day.job.times.iter().all(|time| time.end - time.start == DAY);
-    (is_whole && day.job.tails.is_empty()).then_some(day.time.start.0 / WEEK)
+    is_whole.then_some(day.time.start.0 / WEEK)
 }
 
 /// The job of at least one day.

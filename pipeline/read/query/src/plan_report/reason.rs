@@ -55,8 +55,6 @@ pub(crate) enum Reason {
     NoDigest,
     /// The digest has no answer for some times.
     Gaps,
-    /// The running rollups of the tenant do not fit into the memory of a querier.
-    TailMemory,
     /// Too few of the slowest traces match.
     FewSlowMatches,
     /// Most row groups may meet the condition.
@@ -96,7 +94,6 @@ impl Reason {
             Self::Disabled => "disabled",
             Self::NoDigest => "no_digest",
             Self::Gaps => "gaps",
-            Self::TailMemory => "tail_memory",
             Self::FewSlowMatches => "few_slow_matches",
             Self::CommonValue => "common_value",
             Self::Declined | Self::TooLarge => "declined",

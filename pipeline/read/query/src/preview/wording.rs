@@ -143,10 +143,6 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::Gaps => {
             "the rollups of some times are too coarse for the range or the step, or lack values".into()
         }
-        Reason::TailMemory => {
-            "the counts of the newest minutes do not fit into a querier's memory, so they are counted again"
-                .into()
-        }
         Reason::FewSlowMatches => "too few of the slowest traces match".into(),
         Reason::CommonValue => "the index finds possible matches in many row groups".into(),
         Reason::Declined if source == "indexes" => {
@@ -180,9 +176,6 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection, sample_helps: bool)
         (_, Reason::Step) => "Use a step of whole minutes.",
         (AccessPath::Rollups, Reason::Gaps) => {
             "Rollups fit best if the range and the step are whole minutes."
-        }
-        (_, Reason::TailMemory) => {
-            "Add queriers, or raise `VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX` and their memory."
         }
         (_, Reason::TooLarge) => {
             "Narrow the query, or raise `VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX`. A job also returns at most twice \

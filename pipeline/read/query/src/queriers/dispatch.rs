@@ -141,7 +141,7 @@ impl Dispatcher {
         let mut tried = Vec::new();
 
         loop {
-            let Some(member) = self.queriers.choose(job.affinity(), job.is_pinned(), &tried).await else {
+            let Some(member) = self.queriers.choose(job.affinity(), &tried).await else {
                 return Err(JobFailure::Query(QueryError::Job(Status::unavailable("no querier is known"))));
             };
             if contains(&tried, &member) {

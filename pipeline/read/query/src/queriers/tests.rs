@@ -60,8 +60,7 @@ fn queriers(count: usize) -> Queriers {
 fn a_block_keeps_its_querier_unless_a_new_one_takes_it() {
     let three = queriers(3);
     let four = queriers(4);
-    let querier_of =
-        |queriers: &Queriers, block| queriers.best(Some(block), false, &[]).unwrap().address.clone();
+    let querier_of = |queriers: &Queriers, block| queriers.best(Some(block), &[]).unwrap().address.clone();
 
     let moved: Vec<_> =
         (0..1000).filter(|block| querier_of(&three, *block) != querier_of(&four, *block)).collect();
@@ -73,8 +72,7 @@ fn a_block_keeps_its_querier_unless_a_new_one_takes_it() {
 #[test]
 fn jobs_of_one_block_do_not_pile_up_at_its_querier() {
     let queriers = queriers(4);
-    let _jobs: Vec<_> =
-        (0..100).map(|_| LoadGuard::new(&queriers.best(Some(7), false, &[]).unwrap())).collect();
+    let _jobs: Vec<_> = (0..100).map(|_| LoadGuard::new(&queriers.best(Some(7), &[]).unwrap())).collect();
     assert_eq!(queriers.members.read().iter().map(|member| member.load()).max(), Some(29));
 }
 
@@ -125,7 +123,7 @@ async fn a_querier_that_refuses_connections_is_gone_until_it_takes_them_again() 
     queriers.resolve().await;
     assert!(queriers.probe().await, "nothing is known against it");
 
-    let member = queriers.best(None, false, &[]).unwrap();
+    let member = queriers.best(None, &[]).unwrap();
     let status = member.service.trace(Request::new(TraceJob::default())).await.err().unwrap();
     assert!(GrpcClient::is_disconnected(&status), "{status:?}");
     queriers.report_loss(&member);

@@ -1,7 +1,6 @@
 //! Caches each tenant's catalog of rollups, and what it covers of the View.
 //! Owns: when a catalog is read. Does not own: comparing it with the View (vivace-rollups).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,8 +10,7 @@ use tokio::sync::{Mutex, OnceCell};
 use tracing::debug;
 use vivace_ledger::View;
 use vivace_memory::Governor;
-use vivace_model::TenantId;
-use vivace_proto::internal::{CountedTail, RecentSharding};
+use vivace_model::{TenantId, UnixNanos};
 use vivace_rollups::{Coverage, DayCache, RollupCatalog, RollupFolder};
 
 use super::catalog_cache::CatalogCache;
@@ -31,12 +29,8 @@ pub(crate) struct TenantRollups {
     pub(crate) folder: RollupFolder,
     pub(crate) catalog: Arc<RollupCatalog>,
     pub(crate) coverage: Arc<Coverage>,
-    /// The rollups of the whole tail, by day since 1970; none if it has to be scanned.
-    pub(crate) tail: Option<Arc<BTreeMap<u32, Vec<CountedTail>>>>,
-    /// The running rollups of the tenant do not fit into memory, so each snapshot counts the whole tail.
-    pub(crate) lacks_running_counts: bool,
-    /// How the recent data of a counted tail was hashed over partitions. The View does not know that yet.
-    pub(crate) recent_sharding: Option<RecentSharding>,
+    /// If set, the tail of a partition is left out if its rollups are complete until this time.
+    pub(crate) as_of: Option<UnixNanos>,
 }
 
 /// The catalogs of rollups of all tenants.
@@ -88,9 +82,7 @@ impl RollupCatalogs {
                 folder: RollupFolder::new(&self.store, views.topic(), tenant),
                 catalog: Arc::clone(&version.catalog),
                 coverage,
-                tail: None,
-                lacks_running_counts: false,
-                recent_sharding: None,
+                as_of: None,
             });
         }
         Ok((view, counts))

@@ -18,7 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use vivace_compute::{ANY_SIZE, WorkBudget};
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::{Projection, TimeRange, TraceRuns, TraceShare};
-use vivace_model::schema::{NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, START_TIME, TRACE_ID};
+use vivace_model::schema::{START_TIME, TRACE_ID};
 use vivace_model::{Offset, TenantId, UnixNanos};
 use vivace_proto::internal::{RecentColumnsPart, RecentColumnsRequest, RecentSharding};
 use vivace_spans::{
@@ -47,16 +47,16 @@ const UNFILTERED_BYTES_MAX: usize = 16 << 20;
 type TraceKey = [u8; 16];
 
 /// What goes out of a source, encoded part by part.
-pub(super) type Streams = Flatten<IntoIter<BatchStreams>>;
+type Streams = Flatten<IntoIter<BatchStreams>>;
 
 /// Rows sorted by trace and start, and their traces.
 type Batches = Vec<(RecordBatch, Arc<TraceRuns>)>;
 
 /// The query.
-pub(super) struct Scan {
-    pub(super) tenant: TenantId,
+struct Scan {
+    tenant: TenantId,
     plan: ScanPlan,
-    pub(super) columns: Projection,
+    columns: Projection,
     /// Return only spans that start in this time; `None`: any time. For full traces, see [`begun_before`].
     range: Option<TimeRange>,
     /// Return only these traces.
@@ -147,10 +147,7 @@ pub(super) async fn answer(
 }
 
 /// Reserves the memory of an answer from these segments.
-pub(super) async fn reserve(
-    memory: &Arc<Governor>,
-    segments: &[Arc<Segment>],
-) -> Result<Permit, RecentError> {
+async fn reserve(memory: &Arc<Governor>, segments: &[Arc<Segment>]) -> Result<Permit, RecentError> {
     let largest = segments.iter().map(|segment| segment.memory_bytes()).max().unwrap_or(0);
     let bytes = (largest / HELD_ONE_IN).min(memory.most(Part::Answers) / ANSWER_ONE_IN);
     memory.reserve_waiting(Part::Answers, bytes, MEMORY_WAIT).await.map_err(RecentError::AnswerMemory)
@@ -169,13 +166,8 @@ impl ColumnsAnswer {
             self.returned = Returned::Relevant;
         }
         let spans = std::mem::take(&mut self.spans);
-        let part = RecentColumnsPart {
-            arrow,
-            through_offset: self.through.0,
-            spans,
-            sharding: self.sharding,
-            ..RecentColumnsPart::default()
-        };
+        let part =
+            RecentColumnsPart { arrow, through_offset: self.through.0, spans, sharding: self.sharding };
         Ok(Some((part, self)))
     }
 
@@ -211,15 +203,12 @@ impl ColumnsAnswer {
 }
 
 /// Encodes the next stream, if there is one. CPU-bound.
-pub(super) fn encode(mut streams: Streams) -> Result<Option<(Bytes, Streams)>, RecentError> {
+fn encode(mut streams: Streams) -> Result<Option<(Bytes, Streams)>, RecentError> {
     Ok(streams.next().transpose()?.map(|stream| (stream, streams)))
 }
 
 impl Scan {
-    pub(super) async fn planned(
-        request: RecentColumnsRequest,
-        budget: &WorkBudget,
-    ) -> Result<Arc<Self>, RecentError> {
+    async fn planned(request: RecentColumnsRequest, budget: &WorkBudget) -> Result<Arc<Self>, RecentError> {
         let bytes = request.search.as_ref().map_or(0, ScanPlan::planning_bytes);
         let within = budget.clone();
         Ok(Arc::new(budget.run(bytes, move || Self::new(request, &within)).await?))
@@ -233,12 +222,6 @@ impl Scan {
         columns.fixed.extend([TRACE_ID, START_TIME]);
         if plan.needs_full_trace() {
             columns.fixed.extend(ASSEMBLE_COLUMNS);
-        }
-        // Stretches divide traces, so the querier numbers their spans.
-        if request.stretches.is_some() {
-            columns
-                .fixed
-                .retain(|name| ![NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT].contains(name));
         }
         let range = if plan.needs_full_trace() {
             time_range(request.read_start, request.read_end)
@@ -392,7 +375,7 @@ impl Scan {
 
     /// Encodes what is needed of a batch. Segments return their events and links in full, which may take far more bytes
     /// than all other columns.
-    pub(super) fn streams_of(&self, mut batch: RecordBatch) -> Result<BatchStreams, RecentError> {
+    fn streams_of(&self, mut batch: RecordBatch) -> Result<BatchStreams, RecentError> {
         if self.plan.needs_only_exceptions() {
             batch = with_only_exceptions(&batch)?;
         }

@@ -9,7 +9,7 @@ use parking_lot::RwLockReadGuard;
 use vivace_model::scan::{Projection, TimeRange, TraceShare};
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId, TraceId};
 use vivace_proto::internal::RecentSharding;
-use vivace_spans::{Arrived, Excerpt, OpenBlock, SealedBlock};
+use vivace_spans::{Excerpt, OpenBlock, SealedBlock};
 
 use super::error::RecentError;
 use crate::segment::{Content, Rows, Segment};
@@ -32,7 +32,7 @@ impl SegmentRange {
         Self { segment, offsets: None, row_group: None }
     }
 
-    /// The records at `offsets`. Of a segment that may be sealed, only [`Self::with_arrived`] reads a part.
+    /// The records at `offsets`. The segment must stay open.
     pub(super) const fn new(segment: Arc<Segment>, offsets: OffsetRange) -> Self {
         Self { segment, offsets: Some(offsets), row_group: None }
     }
@@ -41,7 +41,7 @@ impl SegmentRange {
     pub(super) fn parts(segment: Arc<Segment>, tenant: &TenantId) -> Result<Vec<Self>, RecentError> {
         let all = Self::all(segment);
         let row_groups = match all.content()?.tenants.get(tenant) {
-            Some(Rows::Sealed(sealed, _)) => Some(sealed.row_groups()),
+            Some(Rows::Sealed(sealed)) => Some(sealed.row_groups()),
             Some(Rows::Open(_)) | None => None,
         };
         let part = |group| Self { row_group: Some(group), ..Self::all(Arc::clone(&all.segment)) };
@@ -78,7 +78,7 @@ impl SegmentRange {
         let content = self.content()?;
         let bounds = content.tenants.get(tenant).and_then(|rows| match rows {
             Rows::Open(open) => open.block.time_bounds(),
-            Rows::Sealed(sealed, _) => Some((sealed.stats.start_min, sealed.stats.end_max)),
+            Rows::Sealed(sealed) => Some((sealed.stats.start_min, sealed.stats.end_max)),
         });
         Ok((bounds.is_some_and(|(first, last)| first < time.end && time.start <= last), content.through()))
     }
@@ -105,22 +105,6 @@ impl SegmentRange {
         self.read(tenant, |open, rows| open.excerpt(rows, id, excerpt), |sealed| sealed.trace(id))
     }
 
-    /// Reads the tenant's spans of those records that are also at `offsets`. None if there are no such records.
-    pub(super) fn with_arrived<T>(
-        &self,
-        tenant: &TenantId,
-        offsets: Range<Offset>,
-        read: impl FnOnce(Arrived<'_>) -> T,
-    ) -> Result<Option<T>, RecentError> {
-        let content = self.content()?;
-        let own = self.offsets.unwrap_or(OffsetRange::new(self.segment.start(), content.end));
-        let start = offsets.start.max(own.start);
-        let end = offsets.end.min(own.end);
-
-        let rows = content.tenants.get(tenant).filter(|_| start < end);
-        Ok(rows.map(|rows| read(rows.arrived(OffsetRange::new(start, end)))))
-    }
-
     /// Whether the tenant's rows are sealed.
     pub(super) fn is_sealed(&self, tenant: &TenantId) -> Result<bool, RecentError> {
         Ok(matches!(self.content()?.tenants.get(tenant), Some(Rows::Sealed(..))))
@@ -138,7 +122,7 @@ impl SegmentRange {
                 let rows = self.offsets.map_or(0..open.block.rows(), |offsets| open.of(offsets));
                 of_open(&open.block, rows).into_iter().collect()
             }
-            Some(Rows::Sealed(sealed, _)) => {
+            Some(Rows::Sealed(sealed)) => {
                 assert!(self.offsets.is_none(), "a sealed segment is read in part");
                 of_sealed(sealed)
             }
@@ -275,8 +259,8 @@ mod tests {
         };
         assert_eq!(rows(), [5]);
         let open = segment.content.write().tenants.remove(&tenant).unwrap();
-        let (block, records) = open.seal();
-        segment.content.write().tenants.insert(tenant.clone(), Rows::Sealed(block, records));
+        let block = open.seal();
+        segment.content.write().tenants.insert(tenant.clone(), Rows::Sealed(block));
         assert_eq!(rows(), [2, 1, 2]);
     }
 

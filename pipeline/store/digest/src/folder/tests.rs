@@ -87,7 +87,7 @@ async fn an_obsolete_folder_loses_its_digests_and_catalogs_and_nothing_else_goes
     let kept = [
         format!("digests/other-topic/counts/tenant=a/{digest}"),
         format!("digests/spans/12/tenant=a/{digest}"),
-        format!("digests/spans/counts-3/tenant=a/{digest}"),
+        format!("digests/spans/counts-4/tenant=a/{digest}"),
         "digests/spans/counts/notes.txt".to_owned(),
     ];
     let obsolete = [
@@ -99,7 +99,7 @@ async fn an_obsolete_folder_loses_its_digests_and_catalogs_and_nothing_else_goes
         store.put(&Path::from(path.as_str()), "secret".into()).await.unwrap();
     }
 
-    DigestFolder::delete_obsolete(&store, "spans", "counts-3").await.unwrap();
+    DigestFolder::delete_obsolete(&store, "spans", "counts-4").await.unwrap();
 
     let left: BTreeSet<_> =
         store.list(None).map_ok(|file| file.location.to_string()).try_collect().await.unwrap();

@@ -7,9 +7,9 @@ use std::ops::Range;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 
 use crate::account::{Account, Charge};
-use crate::{BlockMeta, KeptMinutes};
+use crate::{BlockMeta, Hint};
 
-const COLUMNS: usize = 14;
+const COLUMNS: usize = 15;
 const START_MIN: usize = 0;
 const END_MAX: usize = 1;
 const RETIRED: usize = 2;
@@ -121,13 +121,14 @@ impl Row {
             block.traces,
             block.bytes,
             block.kept_minutes.0.into(),
+            block.backlog_seconds.0.into(),
         ];
         Self { id: block.id, owner, numbers }
     }
 
     pub(super) fn block(&self, tenant: TenantId, sharding: Sharding) -> BlockMeta {
         let [start_min, end_max, _, created, date, partition, incarnation, level, rest @ ..] = self.numbers;
-        let [start, end, rows, traces, bytes, kept_minutes] = rest;
+        let [start, end, rows, traces, bytes, kept_minutes, backlog_seconds] = rest;
         BlockMeta {
             id: self.id,
             tenant,
@@ -143,7 +144,8 @@ impl Row {
             start_min: UnixNanos(start_min),
             end_max: UnixNanos(end_max),
             created: UnixNanos(created),
-            kept_minutes: KeptMinutes(kept_minutes as u32),
+            kept_minutes: Hint(kept_minutes as u32),
+            backlog_seconds: Hint(backlog_seconds as u32),
         }
     }
 

@@ -90,8 +90,7 @@ fn what_only_the_whole_chain_shows_is_found() {
 fn a_state_is_sound_without_the_retention_of_its_merges() {
     let mut bodies = whole()[..4].to_vec();
     let as_of_0_4 = state_of(&bodies);
-    bodies[3] =
-        compacted(&[1, 2], vec![BlockMeta { kept_minutes: crate::KeptMinutes(90), ..block(3, 0..20) }]);
+    bodies[3] = compacted(&[1, 2], vec![BlockMeta { kept_minutes: crate::Hint(90), ..block(3, 0..20) }]);
 
     let mut check = ChainCheck::default();
     for entry in entries(&bodies) {

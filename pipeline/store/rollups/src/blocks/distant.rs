@@ -22,13 +22,13 @@ pub(super) type SortedIds = Arc<[[u8; 16]]>;
 
 /// The blocks of a tenant in a partition, in which the distant spans of traces are looked for.
 #[derive(Clone, Copy, Debug)]
-pub struct Distant<'a> {
+pub(crate) struct Distant<'a> {
     /// All live blocks.
-    pub blocks: &'a [Arc<BlockMeta>],
+    pub(crate) blocks: &'a [Arc<BlockMeta>],
     /// Where their digests are.
-    pub folder: &'a DigestFolder,
+    pub(crate) folder: &'a DigestFolder,
     /// The list of these digests.
-    pub catalog: &'a DigestCatalog,
+    pub(crate) catalog: &'a DigestCatalog,
 }
 
 /// Where some traces may be.

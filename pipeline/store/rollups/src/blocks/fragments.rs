@@ -9,14 +9,14 @@ use ahash::RandomState;
 use futures::future::try_join_all;
 use hashbrown::HashMap;
 use object_store::path::Path;
-use vivace_block::{BlockReader, BlockScan, ReadStats, worst_case_bytes};
+use vivace_block::{BlockReader, BlockScan, worst_case_bytes};
 use vivace_digest::DigestError;
+use vivace_ledger::BlockMeta;
 use vivace_model::scan::Projection;
 use vivace_model::scan::{TimeRange, TraceRuns};
 
 use super::distant::{Candidates, Distant, FoundTraces, SortedIds};
-use super::parts::{Part, RowGroup, Rows};
-use crate::file::add_stats;
+use super::parts::{Part, RowGroup};
 use crate::times::Times;
 
 /// Footers and trace ids are read with this many requests at a time.
@@ -41,7 +41,6 @@ pub(super) struct Fragments {
     /// In the order of the parts. Distant ones come last.
     pub(super) groups: Vec<FoundRowGroup>,
     read_groups: ReadGroups,
-    scans: Vec<BlockScan>,
     /// The traces that are in too many row groups to be followed.
     pub(super) endless: BTreeSet<[u8; 16]>,
 }
@@ -87,7 +86,7 @@ impl Fragments {
         context: &Times,
     ) -> Result<Self, DigestError> {
         let mut found = Self::default();
-        let groups = found.open(reader, parts, Some).await?;
+        let groups = open(reader, parts).await?;
         let (own_groups, mut context_groups): (Vec<_>, Vec<_>) =
             groups.into_iter().partition(|group| group.may_be_needed(parts));
         context_groups.retain(|group| context.overlaps(&group.time()));
@@ -100,8 +99,7 @@ impl Fragments {
                 groups.iter().zip(&runs).map(|(group, runs)| group.needed_traces(runs, parts)).collect();
 
             for (index, needed) in try_join_all(reads).await?.into_iter().enumerate() {
-                let is_new =
-                    matches!(groups[index], RowGroup::Stored { part: Some(part), .. } if parts[part].is_new);
+                let is_new = groups[index].part.is_some_and(|part| parts[part].is_new);
                 found.add_traces(&runs[index], &needed, is_new);
             }
             all_runs.extend(runs);
@@ -113,7 +111,7 @@ impl Fragments {
         if !found.traces.is_empty() {
             found.add_completing(&context_groups).await?;
         }
-        found.groups.sort_by_key(|group| group.rows.part());
+        found.groups.sort_by_key(|group| group.rows.part);
         Ok(found)
     }
 
@@ -126,42 +124,6 @@ impl Fragments {
 
     pub(super) fn into_read_groups(self) -> ReadGroups {
         self.read_groups
-    }
-
-    /// The row groups of the parts. `index_of` gives the index that those of a block get.
-    async fn open(
-        &mut self,
-        reader: &BlockReader,
-        parts: &[Part],
-        index_of: fn(usize) -> Option<usize>,
-    ) -> Result<Vec<RowGroup>, DigestError> {
-        let mut blocks = Vec::new();
-        let mut recent = Vec::new();
-        for (index, part) in parts.iter().enumerate() {
-            match &part.rows {
-                Rows::Block { path, bytes } => blocks.push((index_of(index), path, *bytes)),
-                Rows::Batches(batches) => recent.extend(batches.iter().map(|batch| (index, batch.clone()))),
-            }
-        }
-
-        let mut groups = Vec::new();
-        for blocks in blocks.chunks(READS_AT_ONCE) {
-            let opening: Vec<_> =
-                blocks.iter().map(|(_, path, bytes)| open_block(reader, path, *bytes)).collect();
-            for (&(part, ..), scan) in blocks.iter().zip(try_join_all(opening).await?) {
-                groups.extend((0..scan.row_groups()).map(|number| RowGroup::Stored {
-                    part,
-                    scan: scan.clone(),
-                    number,
-                }));
-                self.scans.push(scan);
-            }
-        }
-
-        if !recent.is_empty() {
-            groups.push(vivace_compute::run(move || RowGroup::of_batches(&recent)).await?);
-        }
-        Ok(groups)
     }
 
     fn add_traces(&mut self, runs: &TraceRuns, needed: &[bool], is_new: bool) {
@@ -187,9 +149,7 @@ impl Fragments {
     }
 
     fn add_fragments(&mut self, group: &RowGroup, runs: &TraceRuns) {
-        if let RowGroup::Stored { scan, number, .. } = group {
-            self.read_groups.insert((scan.path().clone(), *number));
-        }
+        self.read_groups.insert((group.scan.path().clone(), group.number));
 
         let mut fragments = Vec::new();
         for (position, id) in runs.ids().iter().enumerate() {
@@ -201,22 +161,6 @@ impl Fragments {
         if !fragments.is_empty() {
             self.groups.push(FoundRowGroup { rows: group.clone(), fragments });
         }
-    }
-
-    /// Adds the fragments that the known traces have in further blocks.
-    pub(super) async fn add_distant(
-        &mut self,
-        reader: &BlockReader,
-        blocks: &[Part],
-    ) -> Result<(), DigestError> {
-        let mut groups = self.open(reader, blocks, |_| None).await?;
-        groups.retain(|group| match group {
-            RowGroup::Stored { scan, number, .. } => {
-                !self.read_groups.contains(&(scan.path().clone(), *number))
-            }
-            RowGroup::InMemory { .. } => false,
-        });
-        self.add_completing(&groups).await
     }
 
     /// Adds the fragments that these traces have in the blocks of a time. Returns whether they have any distant ones.
@@ -255,13 +199,12 @@ impl Fragments {
             row_groups.retain(|number| *number < scan.row_groups());
             let groups: Vec<_> = row_groups
                 .iter()
-                .map(|&number| RowGroup::Stored { part: None, scan: scan.clone(), number })
+                .map(|&number| RowGroup { part: None, scan: scan.clone(), number })
                 .collect();
             self.add_completing(&groups).await?;
-            self.scans.push(scan);
         }
 
-        let distant_groups = self.groups.iter().filter(|group| group.rows.part().is_none());
+        let distant_groups = self.groups.iter().filter(|group| group.rows.part.is_none());
         let mut fragments = distant_groups.flat_map(|group| &group.fragments);
         Ok(fragments.any(|(number, _)| followed.contains(&self.traces[*number].id)))
     }
@@ -285,10 +228,14 @@ impl Fragments {
             let split = group.fragments.iter().filter(|(number, _)| self.traces[*number].fragments > 1);
             let rows: usize = split.map(|(_, rows)| rows.len()).sum();
             if rows > 0 {
-                let row_bytes = group.rows.row_bytes(projection).await?;
+                let row_bytes = group.rows.scan.projected_row_bytes(group.rows.number, projection).await?;
                 all_rows += rows;
                 likely = likely.saturating_add(rows.saturating_mul(row_bytes));
-                worst = worst.saturating_add(worst_case_bytes(rows, group.rows.rows(), row_bytes));
+                worst = worst.saturating_add(worst_case_bytes(
+                    rows,
+                    group.rows.scan.rows(group.rows.number),
+                    row_bytes,
+                ));
             }
         }
         Ok(SplitRowBytes { likely: likely / all_rows.max(1), worst: worst / all_rows.max(1) })
@@ -330,22 +277,32 @@ impl Fragments {
         });
         fragments.collect()
     }
-
-    /// What reading the blocks has cost so far.
-    pub(super) fn stats(&self) -> ReadStats {
-        let mut total = ReadStats::default();
-        for scan in &self.scans {
-            add_stats(&mut total, scan.stats());
-        }
-        total
-    }
 }
 
-async fn open_block(reader: &BlockReader, path: &Path, bytes: u64) -> Result<BlockScan, DigestError> {
-    if bytes <= IN_MEMORY_BYTES_MAX {
-        Ok(reader.open_in_memory(path, bytes).await?)
+/// The row groups of the parts.
+async fn open(reader: &BlockReader, parts: &[Part]) -> Result<Vec<RowGroup>, DigestError> {
+    let mut scans = Vec::new();
+    for parts in parts.chunks(READS_AT_ONCE) {
+        let opening: Vec<_> = parts.iter().map(|part| open_block(reader, &part.block)).collect();
+        scans.extend(try_join_all(opening).await?);
+    }
+
+    let mut groups = Vec::new();
+    for (part, scan) in scans.into_iter().enumerate() {
+        groups.extend((0..scan.row_groups()).map(|number| RowGroup {
+            part: Some(part),
+            scan: scan.clone(),
+            number,
+        }));
+    }
+    Ok(groups)
+}
+
+async fn open_block(reader: &BlockReader, block: &BlockMeta) -> Result<BlockScan, DigestError> {
+    if block.bytes <= IN_MEMORY_BYTES_MAX {
+        Ok(reader.open_in_memory(&block.path(), block.bytes).await?)
     } else {
-        Ok(reader.open(path, bytes).await?)
+        Ok(reader.open(&block.path(), block.bytes).await?)
     }
 }
 

@@ -10,6 +10,7 @@ use vivace_model::{Partition, UnixNanos};
 use super::{DayFile, ListedFile, RollupCatalog, Summary, tokens_of};
 use crate::file::FileMeta;
 use crate::sources::Sources;
+use crate::table::FileKind;
 use crate::windows::{WindowSums, Windows};
 
 /// Only this many of the newest days with spans are counted. Each takes a file, and a broken sender can invent any.
@@ -25,6 +26,7 @@ pub(crate) enum Change {
         inputs: Vec<ListedFile>,
         id: DigestId,
         meta: FileMeta,
+        kind: FileKind,
     },
     Summarize {
         day: u32,
@@ -55,18 +57,28 @@ pub(crate) struct Advance {
     pub(crate) files: Vec<ListedFile>,
     /// The windows that changed in another way.
     pub(crate) invalidated: Windows,
-    pub(crate) lagging: Windows,
+    pub(crate) lagging: Marks,
     pub(crate) orphans: Windows,
 }
 
-/// Replaces windows in the files of a snapshot by a file that was counted from its sources.
+/// The windows whose roles may have become out of date.
+#[derive(Debug, Default)]
+pub(crate) struct Marks {
+    /// Those of any span.
+    pub(crate) whole: Windows,
+    /// Only those of provisional spans.
+    pub(crate) provisional: Windows,
+}
+
+/// Replaces windows in the files of a snapshot by a file that was counted from its sources. A provisional file
+/// replaces only provisional ones.
 #[derive(Debug)]
 pub(crate) struct Recount {
     pub(crate) snapshot: Arc<RollupCatalog>,
     pub(crate) file: ListedFile,
     pub(crate) orphans: Windows,
-    /// The windows with distant parents of its spans.
-    pub(crate) parents: Windows,
+    /// The windows with the distant parents of its spans, or with other spans whose roles depend on its late ones.
+    pub(crate) related: Marks,
 }
 
 impl Change {
@@ -94,7 +106,7 @@ impl RollupCatalog {
         match change {
             Change::Advance(advance) => self.advance(advance, now),
             Change::Recount(recount) => self.recount(recount, now),
-            Change::Merge { inputs, id, meta } => self.merge(inputs, *id, *meta),
+            Change::Merge { inputs, id, meta, kind } => self.merge(inputs, *id, *meta, *kind),
             Change::Summarize { day, summary } => {
                 if summary.is_valid(&self.files) {
                     self.summaries.insert(*day, summary.clone());
@@ -149,7 +161,7 @@ impl RollupCatalog {
         self.limit_days();
 
         let still_growing = advance.added.iter().filter(|window| self.lagging.contains_key(window)).collect();
-        self.mark_lagging(&advance.lagging.union(&still_growing), true, now);
+        self.mark_lagging(&advance.lagging, &still_growing, true, now);
         self.orphans.add(&advance.orphans);
     }
 
@@ -182,11 +194,15 @@ impl RollupCatalog {
         }
     }
 
-    fn mark_lagging(&mut self, windows: &Windows, reaches_parents: bool, now: UnixNanos) {
-        for (window, _) in self.tokens.within(windows).iter() {
+    /// The `growing` windows keep their kind of mark, but their recount waits longer.
+    fn mark_lagging(&mut self, marks: &Marks, growing: &Windows, reaches_parents: bool, now: UnixNanos) {
+        let provisional = self.provisional_tokens().within(&marks.provisional).windows();
+        for (window, _) in self.tokens.within(&marks.whole.union(&provisional).union(growing)).iter() {
             let lag = self.lagging.entry(window).or_default();
             lag.changed = now.max(UnixNanos(lag.changed.0.saturating_add(1)));
             lag.reaches_parents |= reaches_parents;
+            lag.is_whole |= marks.whole.contains(window);
+            lag.is_provisional |= provisional.contains(window);
         }
     }
 
@@ -198,7 +214,9 @@ impl RollupCatalog {
 
         // A merged file stands in for its inputs, so merges do not discard recounts. The tokens show the windows for
         // which that is wrong, because the merge also took spans that were added after the snapshot.
-        let replaced: BTreeSet<DigestId> = snapshot.files.iter().map(|file| file.oldest_part).collect();
+        let is_whole = recount.file.kind != FileKind::Provisional;
+        let replaced = snapshot.files.iter().filter(|file| is_whole || file.kind == FileKind::Provisional);
+        let replaced: BTreeSet<DigestId> = replaced.map(|file| file.oldest_part).collect();
         let newer = self.files.iter().filter(|file| !replaced.contains(&file.oldest_part));
         let mut output = recount.file.clone();
         output.invalidate(&self.tokens.differences(&tokens_of(newer.chain([&recount.file]))));
@@ -215,14 +233,15 @@ impl RollupCatalog {
             .filter(|window| self.lagging.get(window) == snapshot.lagging.get(window))
             .collect();
         self.lagging.retain(|window, _| !settled.contains(*window));
-        self.orphans = self.orphans.difference(&settled).union(&recount.orphans.intersection(&windows));
-
-        if windows.iter().any(|window| snapshot.lagging.get(&window).is_some_and(|lag| lag.reaches_parents)) {
-            self.mark_lagging(&recount.parents, false, now);
+        if is_whole {
+            self.orphans = self.orphans.difference(&settled);
         }
+        self.orphans.add(&recount.orphans.intersection(&windows));
+
+        self.mark_lagging(&recount.related, &Windows::default(), false, now);
     }
 
-    fn merge(&mut self, inputs: &[ListedFile], id: DigestId, meta: FileMeta) {
+    fn merge(&mut self, inputs: &[ListedFile], id: DigestId, meta: FileMeta, kind: FileKind) {
         let Some(first) = inputs.first() else { return };
         if !inputs.iter().all(|input| self.files.contains(input)) {
             return;
@@ -232,7 +251,7 @@ impl RollupCatalog {
         self.files.push(ListedFile {
             oldest_part: inputs.iter().map(|input| input.oldest_part).fold(first.oldest_part, Ord::min),
             newest_part: inputs.iter().map(|input| input.newest_part).fold(first.newest_part, Ord::max),
-            ..ListedFile::new(id, meta, first.day, tokens_of(inputs))
+            ..ListedFile::new(id, meta, first.day, kind, tokens_of(inputs))
         });
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use prost::Message;
 use vivace_digest::DigestError;
 use vivace_traceql_results::rollup::{Detail, Rollup, Shape};
 use vivace_traceql_syntax::ast::Attribute;
@@ -13,6 +14,7 @@ use crate::file::OpenFile;
 use crate::file::footer::UsedPage;
 use crate::file::page::{self, EncodedPage};
 use crate::file::shards::Shards;
+use crate::provisional::ProvisionalSpans;
 use crate::slowest::Slowest;
 use crate::table::{Table, name_of, tuples_max};
 
@@ -34,7 +36,7 @@ pub(super) struct Summand {
 }
 
 /// A table that is no rollup. It limits its own size, and is not divided into shards.
-pub(crate) trait Listing: Default {
+trait Listing: Default {
     fn of_content(content: &[u8]) -> Option<Self>;
 
     /// Adds the cells for whose start `keeps` holds, as periods of this length.
@@ -65,6 +67,7 @@ impl Sum {
         match self.table {
             Table::Errors => self.of_listings::<Errors>(summands),
             Table::Slowest => self.of_listings::<Slowest>(summands),
+            Table::Provisional => self.of_listings::<ProvisionalSpans>(summands),
             _ => EncodedPage::all_of(&self.of_rollups(None, summands)?, &self.dimensions)
                 .map_err(DigestError::build),
         }
@@ -199,5 +202,20 @@ impl Listing for Slowest {
     fn to_page(&self) -> io::Result<Option<EncodedPage>> {
         let content = self.encode();
         (!self.is_empty()).then(|| EncodedPage::of_content(&content, content.len())).transpose()
+    }
+}
+
+impl Listing for ProvisionalSpans {
+    fn of_content(content: &[u8]) -> Option<Self> {
+        Self::decode(content).ok()
+    }
+
+    fn add_cells(&mut self, other: &Self, _period: u64, keeps: &dyn Fn(u64) -> bool) {
+        self.add_spans(other, keeps);
+    }
+
+    fn to_page(&self) -> io::Result<Option<EncodedPage>> {
+        let content = self.encode_to_vec();
+        (!self.spans.is_empty()).then(|| EncodedPage::of_content(&content, content.len())).transpose()
     }
 }

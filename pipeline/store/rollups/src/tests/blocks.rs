@@ -1,6 +1,7 @@
 //! Counting blocks: which spans count, and how far the rest of their traces is looked for.
 
-use object_store::ObjectStoreExt;
+use std::collections::BTreeSet;
+
 use prost::Message;
 use vivace_block::write_block;
 use vivace_digest::DigestFolder;
@@ -12,7 +13,8 @@ use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::of_service;
 
 use super::*;
-use crate::{CONTEXT, Distant, Part, PartialRoles, PartitionSpans, Report, Rows, Windows};
+use crate::blocks::{CONTEXT, Distant, Part, PartitionSpans, Report};
+use crate::{PartialRoles, Window};
 
 const CALLED: &str = "parent.resource.service.name = \"shop\"";
 const ANSWERED: &str = "span:callee = \"stock\"";
@@ -37,8 +39,8 @@ fn span(trace: u64, id: u64, start: u64) -> Span {
     }
 }
 
-fn window_at(time: u64) -> Windows {
-    Windows::covering(&(UnixNanos(time)..UnixNanos(time + 1)))
+fn window_at(time: u64) -> BTreeSet<Window> {
+    [Window::of(UnixNanos(time))].into()
 }
 
 async fn matching(counts: &MemoryRollups, filter: &str) -> u64 {
@@ -48,8 +50,8 @@ async fn matching(counts: &MemoryRollups, filter: &str) -> u64 {
 
 /// What an answer for these times says after a merge that has kept others.
 async fn partial_roles(counts: &MemoryRollups, kept: Range<u64>, asked: Range<u64>) -> PartialRoles {
-    let file = merge(counts.inputs(&kept.into())).into_bytes().await.unwrap();
-    let mut reading = reading(&series("{ } | rate()", &asked, HOUR), Vec::new(), in_memory(file));
+    let file = TestFile::of(merge(counts.inputs(&kept.into()))).await;
+    let mut reading = reading(&series("{ } | rate()", &asked, HOUR), Vec::new(), vec![file.input()]);
     reading.next_run().await.unwrap();
     reading.partial_roles()
 }
@@ -89,14 +91,14 @@ impl TestPartition {
     }
 
     fn part(&self, block: usize, counted: Times) -> Part {
-        Part { rows: Rows::of(&self.blocks[block]), counted, is_new: false }
+        Part { block: Arc::clone(&self.blocks[block]), counted, is_new: false }
     }
 
     async fn count(&self, spans: PartitionSpans<'_>) -> (MemoryRollups, Report) {
         let counter = RollupCounter::new(&attributes(), self.memory_bytes);
         let (counter, report) =
             counter.add_partition(&reader(&self.store), Partition(0), spans).await.unwrap();
-        (counter.finish().await.unwrap(), report)
+        (counter.finish().await.unwrap().lasting, report)
     }
 
     async fn recount(&self, start: u64) -> (MemoryRollups, Report) {
@@ -104,11 +106,10 @@ impl TestPartition {
         let folder = DigestFolder::new(&self.store, "spans", Partition(0), &TenantId::default());
         let catalog = vivace_digest::DigestCatalog::default();
         let spans = PartitionSpans {
-            hold: None,
-            senders: Vec::new(),
             parts: (0..self.blocks.len()).map(|block| self.part(block, (start..end).into())).collect(),
             context: (start - CONTEXT..end + CONTEXT).into(),
             distant: Some(Distant { blocks: &self.blocks, folder: &folder, catalog: &catalog }),
+            ..PartitionSpans::default()
         };
         self.count(spans).await
     }
@@ -120,22 +121,15 @@ async fn a_new_span_finds_its_counted_parent_and_a_stored_copy_counts_too() {
         vec![span(1, 1, BEGIN), span(1, 2, BEGIN), span(2, 2, BEGIN + HOUR), span(3, 1, HOURS.end)];
     let partition = TestPartition::new(vec![span(1, 1, BEGIN)], new_spans).await;
 
-    let block = &partition.blocks[1];
-    let scan = reader(&partition.store).open(&block.path(), block.bytes).await.unwrap();
-    let recent = scan.columns(0, RollupCounter::new(&[], MEMORY_BYTES).projection(), None).await.unwrap();
+    let parts =
+        vec![partition.part(0, Times::default()), Part { is_new: true, ..partition.part(1, HOURS.into()) }];
+    let (counts, report) =
+        partition.count(PartitionSpans { parts, context: HOURS.into(), ..PartitionSpans::default() }).await;
 
-    for rows in [Rows::of(block), Rows::Batches(vec![recent])] {
-        let parts =
-            vec![partition.part(0, Times::default()), Part { rows, counted: HOURS.into(), is_new: true }];
-        let (counts, report) = partition
-            .count(PartitionSpans { parts, context: HOURS.into(), ..PartitionSpans::default() })
-            .await;
-
-        assert_eq!(report.spans, 3);
-        assert_eq!((matching(&counts, "").await, matching(&counts, CALLED).await), (3, 1));
-        assert_eq!(report.joined, window_at(BEGIN));
-        assert_eq!(report.orphans, window_at(BEGIN + HOUR));
-    }
+    assert_eq!(report.spans, 3);
+    assert_eq!((matching(&counts, "").await, matching(&counts, CALLED).await), (3, 1));
+    assert_eq!(report.joined, window_at(BEGIN));
+    assert_eq!(report.orphans, window_at(BEGIN + HOUR));
 }
 
 #[tokio::test]

@@ -1,7 +1,5 @@
 //! Which layers a file has, what a merge keeps, and what damage does.
 
-use object_store::ObjectStoreExt;
-
 use super::*;
 use crate::Table;
 
@@ -34,7 +32,7 @@ async fn a_counter_with_little_memory_has_the_same_counts() {
     assert_eq!(counts.inputs(&Times::all()).len(), 3);
 
     let search = series(QUANTILES, &HOURS, MINUTE);
-    let found = read(&search, in_memory(counts.encode().await.unwrap())).await;
+    let found = read(&search, counts.inputs(&Times::all())).await;
     assert!(totals([found]) == totals([scan(&batch(&spans), &search)]));
 }
 
@@ -49,14 +47,16 @@ async fn an_invalid_window_is_not_read_and_a_merge_leaves_nothing_of_it() {
     input.times = input.times.difference(&window.clone().into());
     spans.retain(|span| !window.contains(&span.start));
 
-    let merged = merge(vec![input.clone()]).into_bytes().await.unwrap();
+    let merged = TestFile::of(merge(vec![input.clone()])).await;
     let search = series(QUANTILES, &HOURS, HOUR);
-    for files in [vec![input.clone()], in_memory(merged.clone())] {
+    for files in [vec![input.clone()], vec![merged.input()]] {
         assert_eq!(compare(&spans, &search, reading(&search, Vec::new(), files)).await.gaps, 0);
     }
 
-    let complete = merge(vec![Input { times: Times::all(), ..input }]).into_bytes().await.unwrap();
-    assert!(any_frame_has(&complete, b"secret") && !any_frame_has(&merged, b"secret"));
+    let complete = TestFile::of(merge(vec![Input { times: Times::all(), ..input }])).await;
+    assert!(
+        any_frame_has(&complete.bytes().await, b"secret") && !any_frame_has(&merged.bytes().await, b"secret")
+    );
 }
 
 fn any_frame_has(file: &[u8], text: &[u8]) -> bool {
@@ -82,7 +82,8 @@ async fn a_summary_leaves_only_the_hours_that_are_cut_to_its_inputs() {
         )
     };
 
-    let summary = TestFile::of(merge(hours()).summary()).await;
+    let summary =
+        TestFile::of(RollupMerge::new(hours(), FileKind::Summary, &attributes(), MEMORY_BYTES)).await;
     assert_eq!(periods(&summary, Table::Operations).await, [HOUR, 6 * HOUR]);
 
     for (start, requests) in [(BEGIN, 1), (BEGIN + 7 * MINUTE, 2)] {
@@ -95,10 +96,8 @@ async fn a_summary_leaves_only_the_hours_that_are_cut_to_its_inputs() {
 #[tokio::test]
 async fn an_attribute_that_a_file_lacks_is_unknown() {
     let spans = traffic(0..100, SECOND, 2, 2);
-    let batch = batch(&spans);
-    let mut counter = RollupCounter::new(&["http.route".into(), "tier".into()], MEMORY_BYTES);
-    counter.add(Partition(0), &batch, &runs(&batch), &Vec::from_iter(0..100)).unwrap();
-    let files = counter.finish().await.unwrap().inputs(&Times::all());
+    let counter = RollupCounter::new(&["http.route".into(), "tier".into()], MEMORY_BYTES);
+    let files = counted_by(counter, &spans).await.inputs(&Times::all());
 
     for (query, scanned_spans) in [("{ } | rate() by (name)", 0), ("{ } | rate() by (resource.team)", 100)] {
         let search = series(query, &HOURS, HOUR);
@@ -130,13 +129,13 @@ async fn exemplars_are_spans_of_their_series() {
 
 #[tokio::test]
 async fn a_flipped_bit_anywhere_fails_a_merge() {
-    let file = counted(&traffic(0..3, SECOND, 1, 1), MEMORY_BYTES).await.encode().await.unwrap();
-    merge(in_memory(file.clone())).into_bytes().await.unwrap();
+    let file = counted(&traffic(0..3, SECOND, 1, 1), MEMORY_BYTES).await.files.remove(0);
+    let TestFile { store, .. } = TestFile::of(merge(in_memory(file.clone()))).await;
 
     for position in (0..file.len()).rev().step_by(7) {
         let mut damaged = file.to_vec();
         damaged[position] ^= 1 << (position % 8);
-        let error = merge(in_memory(damaged.into())).into_bytes().await.unwrap_err();
+        let error = merge(in_memory(damaged.into())).write(&store, &"output".into()).await.unwrap_err();
         assert_eq!(error.reason(), "damaged", "{position}");
     }
 }

@@ -14,19 +14,21 @@ use vivace_model::time_units::SECOND;
 use vivace_model::{BlockId, Partition, UnixNanos};
 use vivace_traceql_evaluation::joins::CLOSE_SLACK;
 
-use super::jobs::check_total;
+use super::recount::check_total;
 use super::starts::{Starts, children_of};
 use super::{FILE_BYTES_PER_SPAN, Update};
-use crate::blocks::{Distant, MissingParents, Part, PartitionSpans, Report, Rows};
-use crate::catalog::{Advance, Change};
-use crate::counter::RollupCounter;
+use crate::blocks::{Distant, Divider, MissingParents, Part, PartitionSpans, Provisional, Report};
+use crate::catalog::{Advance, Change, Marks};
+use crate::counter::{Counted, RollupCounter};
 use crate::partial_roles::PartialRoles;
 use crate::sources::{Comparison, Replacement, Source, Sources};
+use crate::table::FileKind;
 use crate::times::Times;
 use crate::windows::{WindowSums, Windows};
 
 /// How far the watermark stays behind a block's newest span, because the next block has the rest of those traces.
-const WATERMARK_DELAY: Duration = Duration::from_secs(30);
+/// With its rounding, that is the end of the minute for the blocks of a busy tenant, whose last export is seconds old.
+const WATERMARK_DELAY: Duration = Duration::from_secs(20);
 /// Watermarks are multiples of the shortest period of tables.
 const WATERMARK_STEP: u64 = 15 * SECOND;
 /// An add writes files for this many days, and leaves older ones to recounts.
@@ -45,6 +47,8 @@ struct Addition {
     blocks: Vec<Arc<BlockMeta>>,
     new: BTreeSet<BlockId>,
     spans: WindowSums,
+    /// The windows of its late spans that may be missing parents, and those of their children.
+    adoptions: Windows,
 }
 
 impl Update<'_> {
@@ -128,7 +132,7 @@ impl Update<'_> {
                     source = starts.source(block);
                 }
                 if !source.is_read {
-                    advance.lagging.add(&self.orphans_after(block));
+                    advance.lagging.whole.add(&self.orphans_after(block));
                 }
                 spans_left.add(&source.spans);
                 sources.insert(block, source);
@@ -153,7 +157,7 @@ impl Update<'_> {
     ) -> Result<Addition, DigestError> {
         let (to_rebuild, to_add, left) = divide(new, sources, self.spans_max() / self.owned.len() as u64);
         self.progress.has_more |= left > 0;
-        advance.lagging.add(&to_rebuild.iter().map(|block| self.orphans_after(block)).collect());
+        advance.lagging.whole.add(&to_rebuild.iter().map(|block| self.orphans_after(block)).collect());
         for block in to_rebuild.iter().chain(&to_add) {
             sources.insert(block, Source::unread(block));
         }
@@ -183,7 +187,7 @@ impl Update<'_> {
                 let earlier = std::mem::replace(source, starts.source(&block));
                 addition.spans.add(&source.spans);
                 source.spans.add(&earlier.spans);
-                advance.lagging.add(&starts.adoptions(&self.stored.catalog.orphans));
+                addition.adoptions.add(&starts.adoptions(&self.stored.catalog.orphans));
             }
 
             self.progress.is_waiting |= source.pending.is_some_and(|first| first < soon);
@@ -214,7 +218,7 @@ impl Update<'_> {
             let windows = source.spans.windows();
 
             advance.invalidated.add(&windows);
-            advance.lagging.add(&windows.widened());
+            advance.lagging.whole.add(&windows.widened());
             self.progress.is_waiting |= source.pending.is_some();
             sources.insert(block, source);
         }
@@ -238,8 +242,14 @@ impl Update<'_> {
         }
     }
 
-    /// Counts the additions of all partitions into one file for each day. What it leaves out becomes stale.
+    /// Counts the additions of all partitions into files for each day. What it leaves out becomes stale.
     async fn add(&mut self, additions: &[Addition], advance: &mut Advance) -> Result<(), DigestError> {
+        // Until the late spans are known to be provisional, any span may depend on them.
+        let earlier_marks = advance.lagging.whole.clone();
+        let mut by_late_spans: Windows =
+            additions.iter().map(|addition| addition.adoptions.clone()).collect();
+        advance.lagging.whole.add(&by_late_spans);
+
         let mut days = advance.added.days();
         days.retain(|day| *day >= self.stored.catalog.first_day);
         days.truncate(DAYS_MAX);
@@ -253,19 +263,26 @@ impl Update<'_> {
             additions.iter().flat_map(|addition| &addition.blocks).map(|block| block.bytes).sum();
         let _memory = self.reserve(input_bytes).await;
         let mut counter = RollupCounter::new(&advance.attributes, self.memory_bytes());
+        let mut provisional = match self.policy.provisional_spans_min {
+            Some(spans_min) if spans >= spans_min => Provisional::Chosen(Divider::new(spans)),
+            _ => Provisional::None,
+        };
+        let mut marks = Marks { whole: earlier_marks, ..Marks::default() };
         let mut rows = 0;
 
         for addition in additions {
             let Some(partition) = addition.blocks.first().map(|block| block.partition) else { continue };
-            let report;
-            (counter, report) = counter
-                .add_partition(&self.dependencies.reader, partition, addition.parts(&windows))
-                .boxed()
-                .await?;
+            let spans = addition.parts(&windows, provisional);
+            let mut report;
+            (counter, report) =
+                counter.add_partition(&self.dependencies.reader, partition, spans).boxed().await?;
+            provisional = std::mem::take(&mut report.provisional);
             rows += report.spans;
 
-            let orphans = report.orphans.clone();
-            advance.lagging.add(&report.joined);
+            let orphans = Windows::from(&report.orphans);
+            let lasting_orphans = Windows::from(&report.lasting_orphans);
+            by_late_spans.add(&Windows::from(&report.joined));
+            marks.provisional.add(&Windows::from(&report.unsettled));
             advance.orphans.add(&orphans);
 
             // A parent that arrives later is a late span, and marks the windows of these orphans then.
@@ -276,19 +293,48 @@ impl Update<'_> {
                     ..PartialRoles::default()
                 }),
                 // It may have been counted in a neighbouring window, without this child.
-                MissingParents::Elsewhere => advance.lagging.add(&orphans.widened()),
+                MissingParents::Elsewhere => {
+                    marks.whole.add(&lasting_orphans.widened());
+                    marks.provisional.add(&orphans.widened());
+                }
             }
         }
         check_total(rows, spans)?;
 
-        let counts = counter.finish().boxed().await?;
-        let tokens = WindowSums::filled(&advance.added, advance.token);
-        for day in days {
-            advance.files.push(self.write_day(&counts, &advance.attributes, day, &tokens).await?);
-        }
+        let counted = counter.finish().boxed().await?;
+        self.write_days(&counted, &days, advance).boxed().await?;
+
+        // The recount of a provisional late span finds out whether lasting spans depend on it.
+        let are_provisional = matches!(provisional, Provisional::Chosen(divider) if !divider.has_overflowed);
+        if are_provisional { &mut marks.provisional } else { &mut marks.whole }.add(&by_late_spans);
+        advance.lagging = marks;
 
         self.activity.added_spans += spans;
         self.progress.recounts().earn(spans);
+        Ok(())
+    }
+
+    /// Where a window has lasting and provisional spans, their files share the token of the add.
+    async fn write_days(
+        &self,
+        counted: &Counted,
+        days: &[u32],
+        advance: &mut Advance,
+    ) -> Result<(), DigestError> {
+        let both = counted.lasting.windows().intersection(&counted.provisional.windows());
+        let share = self.new_token();
+        let layers = [
+            (&counted.lasting, FileKind::Fine, advance.token.wrapping_sub(share)),
+            (&counted.provisional, FileKind::Provisional, share),
+        ];
+
+        for (counts, kind, share) in layers {
+            let mut tokens = WindowSums::filled(&counts.windows().difference(&both), advance.token);
+            tokens.add(&WindowSums::filled(&both, share));
+            for day in tokens.windows().days().into_iter().filter(|day| days.contains(day)) {
+                advance.files.push(self.write_day(counts, &advance.attributes, day, kind, &tokens).await?);
+            }
+        }
         Ok(())
     }
 
@@ -297,7 +343,7 @@ impl Update<'_> {
         partition: Partition,
         report: Report,
     ) -> Result<MissingParents, DigestError> {
-        if report.orphans.is_empty() {
+        if !report.has_orphaned_traces() {
             return Ok(MissingParents::Absent);
         }
 
@@ -320,13 +366,13 @@ impl Addition {
         self.step.start.before(CLOSE_SLACK)..self.step.end.after(CLOSE_SLACK)
     }
 
-    fn parts(&self, windows: &Windows) -> PartitionSpans<'static> {
+    fn parts(&self, windows: &Windows, provisional: Provisional) -> PartitionSpans<'static> {
         let times: Times = windows.ranges().collect();
         let parts = self.blocks.iter().map(|block| {
             let is_new = self.new.contains(&block.id);
             let first = if is_new { 0 } else { self.step.start.0 };
             Part {
-                rows: Rows::of(block),
+                block: Arc::clone(block),
                 counted: Times::from(first..self.step.end.0).intersection(&times),
                 is_new,
             }
@@ -334,7 +380,13 @@ impl Addition {
 
         // A long span may have children far beyond the watermark.
         let context = Times::from(self.context().start.0..u64::MAX);
-        PartitionSpans { parts: parts.collect(), context, ..PartitionSpans::default() }
+        PartitionSpans {
+            parts: parts.collect(),
+            context,
+            distant: None,
+            watermark: self.step.start,
+            provisional,
+        }
     }
 }
 

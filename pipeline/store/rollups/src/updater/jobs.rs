@@ -1,37 +1,24 @@
-//! Runs recounts, merges and summaries. Does not own: which of them is next (`schedule`).
+//! Runs the jobs that are due, and merges files. Does not own: which job is next (`schedule`), recounts (`recount`).
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
 use vivace_digest::{DigestError, DigestFolder};
-use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_ledger::PartitionState;
 use vivace_model::UnixNanos;
 
 use super::{FILE_BYTES_PER_SPAN, IsExpiring, Update};
-use crate::blocks::{CONTEXT, Distant, Part, PartitionSpans, Rows};
-use crate::catalog::{Change, ListedFile, Recount, Summary};
-use crate::counter::{MemoryRollups, RollupCounter};
+use crate::catalog::{Change, ListedFile, Summary};
+use crate::counter::MemoryRollups;
 use crate::file::{Input, RollupFile};
 use crate::merge::RollupMerge;
 use crate::schedule::{Job, Schedule};
-use crate::sources::Sources;
+use crate::table::FileKind;
 use crate::times::Times;
 use crate::windows::{WindowSums, Windows};
 
 /// Jobs of one update. It ends sooner after large recounts, so that other tenants do not wait.
 const JOBS_MAX: usize = 8;
-
-/// What a recount reads in one partition.
-#[derive(Debug)]
-struct Share {
-    state: PartitionState,
-    sources: Arc<Sources>,
-    /// With those that are only context, in order.
-    blocks: Vec<Arc<BlockMeta>>,
-    spans: u64,
-}
 
 /// What holds the recounts of a tenant back.
 #[derive(Debug, Default)]
@@ -48,7 +35,7 @@ impl Recounts {
         self.credit = self.credit.saturating_add_unsigned(spans);
     }
 
-    const fn spend(&mut self, spans: u64) {
+    pub(super) const fn spend(&mut self, spans: u64) {
         self.credit = self.credit.saturating_sub_unsigned(spans);
     }
 
@@ -77,20 +64,19 @@ impl Update<'_> {
             }
 
             let output_bytes = match &job {
-                Job::Recount(_, windows) => {
+                Job::Recount(_, windows, _) => {
                     self.stored.catalog.spans_in(windows).total() * FILE_BYTES_PER_SPAN
                 }
-                Job::Merge(inputs) => bytes_of(inputs),
-                Job::Summarize(_, inputs) => bytes_of(inputs) / inputs.len() as u64,
+                Job::Merge(inputs, FileKind::Summary) => bytes_of(inputs) / inputs.len() as u64,
+                Job::Merge(inputs, _) => bytes_of(inputs),
             };
             if !self.policy.room.take(output_bytes) {
                 return Ok(());
             }
 
             match job {
-                Job::Recount(day, windows) => self.recount(day, &windows).boxed().await?,
-                Job::Merge(inputs) => self.merge(inputs, None).boxed().await?,
-                Job::Summarize(day, inputs) => self.merge(inputs, Some(day)).boxed().await?,
+                Job::Recount(day, windows, kind) => self.recount(day, &windows, kind).boxed().await?,
+                Job::Merge(inputs, kind) => self.merge(inputs, kind).boxed().await?,
             }
         }
         self.progress.has_more = true;
@@ -122,6 +108,7 @@ impl Update<'_> {
             skipped,
             quiet_after: (self.progress.recounts().credit > 0).then_some(self.policy.quiet_after),
             settle_after: self.policy.settle_after,
+            fine_for: self.policy.fine_for,
             spans_max: self.spans_max(),
         };
         schedule.next(time)
@@ -140,80 +127,6 @@ impl Update<'_> {
             unstable.push(comparison.stale());
         }
         Ok(unstable.into_iter().collect())
-    }
-
-    async fn recount(&mut self, day: u32, windows: &Windows) -> Result<(), DigestError> {
-        let catalog = self.catalog();
-        let context = windows.widened();
-        let mut shares = Vec::new();
-        let mut counted = BTreeMap::new();
-
-        for (partition, sources) in &catalog.partitions {
-            let spans = sources.blocks.values().map(|source| source.spans.within(windows).total()).sum();
-            if spans > 0 {
-                let state = self.ledgers.at_least(*partition, sources.sequence).await?;
-                let blocks =
-                    sources.compare(self.tenant, &state).blocks_of(|source| source.may_start_in(&context));
-                shares.push(Share { state, sources: Arc::clone(sources), blocks, spans });
-                counted.insert(*partition, Arc::clone(sources));
-            }
-        }
-
-        let recount = match self.count_shares(&shares, day, windows).boxed().await {
-            Ok(recount) => recount,
-            Err(error) => {
-                self.tolerate(error).await?;
-                self.progress.recounts().failed_windows.add(windows);
-                return Ok(());
-            }
-        };
-
-        let lagging_spans = catalog.spans_in(&windows.difference(&catalog.stale())).total();
-        self.progress.recounts().spend(lagging_spans);
-        self.activity.recounted_spans += shares.iter().map(|share| share.spans).sum::<u64>();
-        self.commit_counted(Change::Recount(recount), &counted, windows).await
-    }
-
-    async fn count_shares(
-        &self,
-        shares: &[Share],
-        day: u32,
-        windows: &Windows,
-    ) -> Result<Recount, DigestError> {
-        let snapshot = self.catalog();
-        let input_bytes = shares.iter().flat_map(|share| &share.blocks).map(|block| block.bytes).sum();
-        let _memory = self.reserve(input_bytes).await;
-
-        let mut counter = RollupCounter::new(&snapshot.attributes, self.memory_bytes());
-        let mut orphans = Windows::default();
-        let mut parents = Windows::default();
-
-        for share in shares {
-            let state = &share.state;
-            let blocks: Vec<_> = state.blocks(self.tenant, None).collect();
-            let (folder, digests) = self.digests_of(state).await?;
-
-            let mut rows = 0;
-            for times in share.slices(windows, self.spans_max()) {
-                let spans =
-                    share.parts(&times, Distant { blocks: &blocks, folder: &folder, catalog: &digests });
-                let report;
-                (counter, report) = counter
-                    .add_partition(&self.dependencies.reader, state.partition(), spans)
-                    .boxed()
-                    .await?;
-
-                rows += report.spans;
-                orphans.add(&report.orphans);
-                parents.add(&report.parents.difference(windows));
-            }
-            check_total(rows, share.spans)?;
-        }
-
-        let counts = counter.finish().boxed().await?;
-        let file =
-            self.write_day(&counts, &snapshot.attributes, day, &snapshot.tokens.within(windows)).await?;
-        Ok(Recount { snapshot, file, orphans, parents })
     }
 
     /// The indexes in which the traces of a partition are looked up.
@@ -236,37 +149,39 @@ impl Update<'_> {
         counts: &MemoryRollups,
         attributes: &[String],
         day: u32,
+        kind: FileKind,
         tokens: &WindowSums,
     ) -> Result<ListedFile, DigestError> {
         let id = self.new_id();
         let windows = Windows::of_day(day);
-        let merge =
-            RollupMerge::new(counts.inputs(&windows.ranges().collect()), attributes, self.memory_bytes());
+        let merge = RollupMerge::new(
+            counts.inputs(&windows.ranges().collect()),
+            kind,
+            attributes,
+            self.memory_bytes(),
+        );
 
         let meta = merge.write(&self.dependencies.store, &self.folder.path(id)).boxed().await?;
-        Ok(ListedFile::new(id, meta, day, tokens.within(&windows)))
+        Ok(ListedFile::new(id, meta, day, kind, tokens.within(&windows)))
     }
 
     /// Merges files into one that replaces them, or into the summary of their day.
-    async fn merge(&mut self, inputs: Vec<ListedFile>, summary_of: Option<u32>) -> Result<(), DigestError> {
+    async fn merge(&mut self, inputs: Vec<ListedFile>, kind: FileKind) -> Result<(), DigestError> {
         let memory = self.reserve(bytes_of(&inputs)).await;
         let files = inputs.iter().map(|file| self.input(file)).collect();
-        let mut merge = RollupMerge::new(files, &self.stored.catalog.attributes, self.memory_bytes());
-        if summary_of.is_some() {
-            merge = merge.summary();
-        }
+        let merge = RollupMerge::new(files, kind, &self.stored.catalog.attributes, self.memory_bytes());
 
         let id = self.new_id();
         let written = merge.write(&self.dependencies.store, &self.folder.path(id)).boxed().await;
         drop(memory);
 
-        let change = match (written, summary_of) {
-            (Ok(meta), None) => Change::Merge { inputs, id, meta },
-            (Ok(meta), Some(day)) => {
-                let inputs = inputs.iter().map(|file| file.id).collect();
-                Change::Summarize { day, summary: Summary { id, meta, inputs } }
+        let change = match written {
+            Ok(meta) if kind == FileKind::Summary => {
+                let summary = Summary { id, meta, inputs: inputs.iter().map(|file| file.id).collect() };
+                Change::Summarize { day: inputs[0].day, summary }
             }
-            (Err(error), _) => {
+            Ok(meta) => Change::Merge { inputs, id, meta, kind },
+            Err(error) => {
                 let (DigestError::Missing { path } | DigestError::Damaged { path, .. }) = &error else {
                     return Err(error);
                 };
@@ -280,7 +195,7 @@ impl Update<'_> {
         self.commit(change).await
     }
 
-    fn input(&self, file: &ListedFile) -> Input {
+    pub(super) fn input(&self, file: &ListedFile) -> Input {
         let path = self.folder.path(file.id);
         Input {
             file: RollupFile::stored(
@@ -294,48 +209,6 @@ impl Update<'_> {
     }
 }
 
-impl Share {
-    /// The starts to count, divided so that each part has about `spans_max` spans at most.
-    fn slices(&self, windows: &Windows, spans_max: u64) -> Vec<Times> {
-        let times =
-            windows.ranges().collect::<Times>().intersection(&Times::from(0..self.sources.watermark.0));
-        let Some((first, last)) = times.ranges().first().zip(times.ranges().last()) else {
-            return Vec::new();
-        };
-
-        let count = self.spans.div_ceil(spans_max);
-        let length = (last.end - first.start).div_ceil(count);
-        let starts = (0..count).map(|number| first.start + number * length);
-        starts.map(|start| times.intersection(&Times::from(start..start + length))).collect()
-    }
-
-    fn parts<'a>(&self, times: &Times, distant: Distant<'a>) -> PartitionSpans<'a> {
-        let parts = self.blocks.iter().map(|block| Part {
-            rows: Rows::of(block),
-            counted: times.clone(),
-            is_new: false,
-        });
-        let context = times
-            .ranges()
-            .iter()
-            .map(|time| time.start.saturating_sub(CONTEXT)..time.end.saturating_add(CONTEXT));
-        PartitionSpans {
-            parts: parts.collect(),
-            context: context.collect(),
-            distant: Some(distant),
-            ..PartitionSpans::default()
-        }
-    }
-}
-
 fn bytes_of(files: &[ListedFile]) -> u64 {
     files.iter().map(|file| file.meta.bytes).sum()
-}
-
-/// A wrong total would stay for as long as the spans, so it is checked before it is stored.
-pub(super) fn check_total(found: u64, expected: u64) -> Result<(), DigestError> {
-    if found != expected {
-        return Err(DigestError::build(format!("counted {found} spans, but their blocks have {expected}")));
-    }
-    Ok(())
 }

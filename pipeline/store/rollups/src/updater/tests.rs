@@ -3,6 +3,8 @@
 mod bucket;
 mod days;
 mod interleavings;
+mod late_spans;
+mod old_days;
 
 use object_store::ObjectStoreExt;
 use vivace_digest::DigestFolder;
@@ -12,8 +14,9 @@ use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND};
 
 use self::bucket::{Bucket, MIDNIGHT, TOPIC, span};
 use super::*;
-use crate::catalog::{Advance, Bases, DayFile, Head, ListedFile, Recount, Summary};
+use crate::catalog::{Advance, Bases, DayFile, Head, ListedFile, Marks, Recount, Summary};
 use crate::schedule::{Job, Schedule};
+use crate::table::FileKind;
 use crate::windows::WindowSums;
 use crate::{Coverage, FORMAT, Window};
 
@@ -240,7 +243,7 @@ const NOW: UnixNanos = UnixNanos(MIDNIGHT);
 fn file(number: u8, window: u32, mebibytes: u64) -> ListedFile {
     let meta = FileMeta { bytes: mebibytes << 20, ..FileMeta::default() };
     let id = DigestId::new(NOW.after(Duration::from_millis(number.into())), [0; 10]);
-    ListedFile::new(id, meta, 0, WindowSums::from_iter([(Window(window), number.into())]))
+    ListedFile::new(id, meta, 0, FileKind::Fine, WindowSums::from_iter([(Window(window), number.into())]))
 }
 
 fn add(catalog: &mut RollupCatalog, file: ListedFile, is_lagging: bool) {
@@ -249,7 +252,7 @@ fn add(catalog: &mut RollupCatalog, file: ListedFile, is_lagging: bool) {
     let advance = Advance {
         token: file.tokens.total() as u32,
         added,
-        lagging,
+        lagging: Marks { whole: lagging, ..Marks::default() },
         files: vec![file],
         ..Advance::default()
     };
@@ -264,12 +267,12 @@ fn a_recount_survives_merges_and_keeps_newer_spans_and_marks() {
 
     add(&mut catalog, file(2, 8, 1), false);
     let ListedFile { id, meta, .. } = file(3, 0, 1);
-    catalog.apply(&Change::Merge { inputs: catalog.files.clone(), id, meta }, NOW);
+    catalog.apply(&Change::Merge { inputs: catalog.files.clone(), id, meta, kind: FileKind::Fine }, NOW);
     add(&mut catalog, file(4, 7, 1), true);
 
     let output = ListedFile { tokens: snapshot.tokens.clone(), ..file(5, 7, 1) };
     let recount =
-        Recount { snapshot, file: output.clone(), orphans: Windows::default(), parents: Windows::default() };
+        Recount { snapshot, file: output.clone(), orphans: Windows::default(), related: Marks::default() };
     catalog.apply(&Change::Recount(recount), NOW);
 
     assert_eq!(catalog.files[0].invalid, output.tokens.windows());
@@ -296,18 +299,19 @@ fn a_busy_day_has_few_files_and_a_summary_that_ends_with_its_inputs() {
                 skipped,
                 quiet_after: None,
                 settle_after: QUIET,
+                fine_for: None,
                 spans_max: 1,
             };
             let id = DigestId::new(NOW, random.bytes());
             let change = match schedule.next(NOW) {
-                Some(Job::Merge(inputs)) => {
+                Some(Job::Merge(inputs, FileKind::Summary)) => {
+                    let inputs = inputs.iter().map(|file| file.id).collect();
+                    Change::Summarize { day: 0, summary: Summary { id, meta: FileMeta::default(), inputs } }
+                }
+                Some(Job::Merge(inputs, kind)) => {
                     let bytes: u64 = inputs.iter().map(|file| file.meta.bytes).sum();
                     merged_bytes += bytes;
-                    Change::Merge { inputs, id, meta: FileMeta { bytes, ..FileMeta::default() } }
-                }
-                Some(Job::Summarize(day, inputs)) => {
-                    let inputs = inputs.iter().map(|file| file.id).collect();
-                    Change::Summarize { day, summary: Summary { id, meta: FileMeta::default(), inputs } }
+                    Change::Merge { inputs, id, meta: FileMeta { bytes, ..FileMeta::default() }, kind }
                 }
                 Some(Job::Recount(..)) => panic!("nothing is stale"),
                 None => break,

@@ -8,6 +8,7 @@ use vivace_model::WorkBudget;
 use vivace_model::conventions::{CLIENT, CONSUMER, bare_method, is_http};
 use vivace_model::scan::{Condition, ScanColumn, Test, is_id_key};
 use vivace_model::schema::{self, AttributeScope};
+use vivace_model::span_time::LONG_SPAN_NANOS;
 use vivace_trace::roles::{EXCEPTION_EVENT, Outcome, is_failure_code, is_step, keys, plain_name};
 use vivace_traceql_syntax::ast::{Attribute, Intrinsic, IntrinsicScope, IntrinsicType, Kind, Status, Target};
 
@@ -260,6 +261,10 @@ fn on(attribute: &Attribute, test: &Test) -> Condition {
         Target::Intrinsic(Intrinsic::EventName) => Condition::Leaf(ScanColumn::EventName, test.clone()),
         Target::Intrinsic(Intrinsic::TraceId) if matches!(test, Test::Text(_)) => fixed(schema::TRACE_ID),
         Target::Intrinsic(field) if field.role_reach().is_some() => on_role(*field, test),
+        Target::Intrinsic(Intrinsic::EndMinute | Intrinsic::EndHour) => {
+            let long = Test::Between(LONG_SPAN_NANOS.start as f64, LONG_SPAN_NANOS.end as f64);
+            Condition::Leaf(ScanColumn::Fixed(schema::DURATION_NANOS), long)
+        }
         // Other numbers of the tree differ between a fragment and the full trace.
         Target::Intrinsic(Intrinsic::NestedSetParent) => match test {
             Test::Between(_, most) if *most < 0.0 => fixed(schema::NESTED_SET_PARENT),

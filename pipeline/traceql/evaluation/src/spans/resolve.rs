@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use vivace_model::indexed_keys;
 use vivace_model::schema::{self, AttributeScope};
+use vivace_model::span_time::LONG_SPAN_NANOS;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_traceql_syntax::ast::{Attribute, Intrinsic, IntrinsicScope, IntrinsicType, Target};
 
 use super::attributes::Items;
@@ -72,6 +74,8 @@ impl<'a> Spans<'a> {
             (Intrinsic::TraceId, ..) => self.trace_ids(),
             (Intrinsic::TraceDuration, ..) => self.trace_durations(),
             (Intrinsic::StartTime | Intrinsic::EndTime, ..) => self.times(intrinsic == Intrinsic::EndTime),
+            (Intrinsic::EndMinute, ..) => self.ends_of_long_spans(MINUTE),
+            (Intrinsic::EndHour, ..) => self.ends_of_long_spans(HOUR),
             (_, IntrinsicScope::Outline | IntrinsicScope::Role(_), _) => self.derived(intrinsic),
             (_, IntrinsicScope::Event, _) => self.element_fields(schema::EVENTS, intrinsic),
             (_, IntrinsicScope::Link, _) => self.element_fields(schema::LINKS, intrinsic),
@@ -93,6 +97,20 @@ impl<'a> Spans<'a> {
         let durations = self.ints(schema::DURATION_NANOS)?.filter(|_| ends);
         let time = |row: usize| starts.value(row).saturating_add(durations.map_or(0, |own| own.value(row)));
         Ok(Values::sparse((0..starts.len()).map(|row| (row as u32, Value::Int(time(row)))).collect()))
+    }
+
+    /// When each long span ends, in units of so many nanoseconds.
+    fn ends_of_long_spans(&self, unit: u64) -> Result<Values<'a>, EvalError> {
+        let columns = self.starts()?.zip(self.ints(schema::DURATION_NANOS)?);
+        let Some((starts, durations)) = columns else { return Ok(Values::none()) };
+
+        let long = (0..)
+            .zip(durations.values())
+            .filter(|(_, nanos)| LONG_SPAN_NANOS.contains(&nanos.cast_unsigned()));
+        let ends = long.map(|(row, nanos): (u32, &i64)| {
+            (row, Value::Int(starts.value(row as usize).saturating_add(*nanos) / unit.cast_signed()))
+        });
+        Ok(Values::sparse(ends.collect()))
     }
 
     /// An intrinsic that is stored as it is.

@@ -60,6 +60,14 @@ impl GroupTable {
         self.rows.iter().enumerate().map(|(number, rows)| (self.keys.key(number), rows.as_slice()))
     }
 
+    /// For a table with one interval: moves each group to the interval of its key. One without any loses its spans.
+    pub fn move_groups(&mut self, interval_of: impl Fn(Key<'_>) -> Option<u32>) {
+        for (number, rows) in self.rows.iter_mut().enumerate() {
+            let interval = interval_of(self.keys.key(number));
+            rows.retain_mut(|row| interval.inspect(|interval| row.0 = *interval).is_some());
+        }
+    }
+
     /// Estimated bytes of memory.
     pub(super) const fn bytes(&self) -> usize {
         let lists = self.rows.capacity() * size_of::<Vec<(u32, Stats)>>();

@@ -41,6 +41,14 @@ pub struct RollupBuilder {
     bins: Vec<u16>,
 }
 
+/// The tuples that the rows of a batch have in each table. All builders of the same tables can use them.
+#[derive(Debug)]
+pub struct RowTuples {
+    parents: Vec<Option<u32>>,
+    /// For each table and each row: the fingerprint of its tuple.
+    by_table: Vec<Vec<u64>>,
+}
+
 #[derive(Debug, Default)]
 struct OpenTable {
     period: u64,
@@ -117,18 +125,17 @@ impl RollupBuilder {
         Self { tables: tables.collect(), dimensions, dimensions_by_tables, bins: Vec::new() }
     }
 
-    /// Adds some rows of full traces. The rows must ascend.
+    /// Adds some rows of full traces. The rows must ascend, and be among those of the [tuples](Self::tuples).
     ///
     /// # Errors
     /// [`EvalError::Batch`] for a batch of another form. The builder must not be used afterwards.
-    pub fn add(&mut self, spans: &Spans<'_>, rows: &[u32]) -> Result<(), EvalError> {
+    pub fn add(&mut self, spans: &Spans<'_>, rows: &[u32], tuples: &RowTuples) -> Result<(), EvalError> {
         let counted = counted_spans(spans, rows)?;
         let bins = counted.iter().map(|span| bin_of_duration(span.exemplar.duration));
         self.bins.extend(bins.map(|bin| bin.map_or(NO_BIN, |bin| bin as u16)));
 
-        let parents = spans.parent_rows()?;
         let mut first_rows: Vec<Vec<u32>> = Vec::new();
-        for (fingerprints, table) in self.fingerprints(spans, rows, &parents)?.iter().zip(&mut self.tables) {
+        for (fingerprints, table) in tuples.by_table.iter().zip(&mut self.tables) {
             first_rows.push(table.find_cells(&counted, fingerprints));
             table.add_durations(&counted);
         }
@@ -140,20 +147,19 @@ impl RollupBuilder {
         encoded_rows.sort_unstable();
         encoded_rows.dedup();
 
-        let columns = encode_all(spans, &encoded_rows, &parents, &self.dimensions)?;
+        let columns = encode_all(spans, &encoded_rows, &tuples.parents, &self.dimensions)?;
         for (table, own_rows) in self.tables.iter_mut().zip(&first_rows) {
             table.add_tuples(&columns, &encoded_rows, own_rows);
         }
         Ok(())
     }
 
-    /// For each table and each row of the batch: the fingerprint of its tuple. Only these rows get their weights.
-    fn fingerprints(
-        &self,
-        spans: &Spans<'_>,
-        rows: &[u32],
-        parents: &[Option<u32>],
-    ) -> Result<Vec<Vec<u64>>, EvalError> {
+    /// Tells apart the tuples of some rows of full traces, which must ascend.
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] for a batch of another form.
+    pub fn tuples(&self, spans: &Spans<'_>, rows: &[u32]) -> Result<RowTuples, EvalError> {
+        let parents = spans.parent_rows()?;
         let weights = weights(spans, rows)?;
         let values = weights.values().iter().map(|weight| weight.as_ref()?.plain()?.value());
         let hashes = Vec::from_iter(values.map(|value| value.map_or(0, |value| hash_of(value, WEIGHT_SEED))));
@@ -165,14 +171,14 @@ impl RollupBuilder {
 
         let mut by_table = vec![of_weights; self.tables.len()];
         for (tables, dimensions) in &self.dimensions_by_tables {
-            let shared = fingerprints(spans, parents, dimensions)?;
+            let shared = fingerprints(spans, &parents, dimensions)?;
             for table in tables {
                 for (sum, fingerprint) in by_table[*table].iter_mut().zip(&shared) {
                     add(sum, *fingerprint);
                 }
             }
         }
-        Ok(by_table)
+        Ok(RowTuples { parents, by_table })
     }
 
     /// Estimated bytes of memory.

@@ -82,6 +82,9 @@ fn intrinsic(trace: &Trace, number: usize, what: Intrinsic) -> Vec<QueryValue> {
         Intrinsic::ParentId => span.parent_id.iter().map(|id| QueryValue::Text(hex(id))).collect(),
         Intrinsic::StartTime => vec![QueryValue::Int(span.start as i64)],
         Intrinsic::EndTime => vec![QueryValue::Int((span.start + span.duration) as i64)],
+        Intrinsic::EndMinute | Intrinsic::EndHour => {
+            unreachable!("aggregates by the end have tests of their own")
+        }
         Intrinsic::ChildCount => vec![QueryValue::Int(trace.children(number).len() as i64)],
         Intrinsic::SelfTime | Intrinsic::CriticalTime => unreachable!("these are compared with outlines"),
         Intrinsic::Request

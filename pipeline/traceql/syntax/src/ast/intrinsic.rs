@@ -40,6 +40,10 @@ intrinsics! {
     StartTime              Span  Int         [START_TIME]        "span:startTime";
     /// Unix nanoseconds.
     EndTime                Span  Int         [START_TIME, DURATION_NANOS] "span:endTime";
+    /// The minute since 1970 in which a long span ends; nil for the others. Only aggregates by the end ask for it.
+    EndMinute              Span  Int         [START_TIME, DURATION_NANOS] "span:endMinute";
+    /// The same for the hour.
+    EndHour                Span  Int         [START_TIME, DURATION_NANOS] "span:endHour";
     ChildCount             Tree  Int         [NESTED_SET_LEFT, NESTED_SET_PARENT] "span:childCount";
     /// The time in which it waited for no other span.
     SelfTime               Outline Duration  []                  "span:selfTime";
@@ -197,7 +201,13 @@ impl Intrinsic {
         let is_offered = |row: &&Definition| {
             !matches!(
                 row.intrinsic,
-                Self::Parent | Self::Batch | Self::WaitSeconds | Self::OwnOperation | Self::OwnOutcome
+                Self::Parent
+                    | Self::Batch
+                    | Self::WaitSeconds
+                    | Self::OwnOperation
+                    | Self::OwnOutcome
+                    | Self::EndMinute
+                    | Self::EndHour
             )
         };
         TABLE.iter().filter(is_offered).flat_map(|row| row.names).copied()
@@ -206,7 +216,7 @@ impl Intrinsic {
     /// The spellings that are listed as tags, sorted. Numbers of the tree, times and roles are not listed.
     #[must_use]
     pub fn tag_names() -> Vec<&'static str> {
-        let unlisted = [Self::Parent, Self::StartTime, Self::EndTime];
+        let unlisted = [Self::Parent, Self::StartTime, Self::EndTime, Self::EndMinute, Self::EndHour];
         let listed = TABLE.iter().filter(|row| {
             row.scope != IntrinsicScope::Tree
                 && !row.intrinsic.is_derived()
@@ -263,7 +273,7 @@ impl Intrinsic {
         matches!(self.scope(), IntrinsicScope::Event | IntrinsicScope::Link)
     }
 
-    /// Whether a span may have no value. It has none if its first column is null.
+    /// Whether a span may have no value. A stored one has none if its first column is null.
     #[must_use]
     pub const fn is_optional(self) -> bool {
         self.is_of_records()
@@ -277,6 +287,8 @@ impl Intrinsic {
                     | Self::CalleeNamespace
                     | Self::Queue
                     | Self::WaitSeconds
+                    | Self::EndMinute
+                    | Self::EndHour
             )
     }
 }

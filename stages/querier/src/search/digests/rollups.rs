@@ -50,14 +50,6 @@ impl Search<'_> {
             metrics: SearchJobMetrics::default(),
             turn: None,
         };
-        for tail in &job.tails {
-            let times = Times::from(tail.start..u64::MAX);
-            let tail = Input { file: RollupFile::in_memory(tail.file.clone()), times };
-            if !day.summarized.is_empty() {
-                day.summarized.push(tail.clone());
-            }
-            day.files.push(tail);
-        }
 
         match day.outcome(job).await {
             Ok(outcome) => Ok((outcome, day.metrics)),

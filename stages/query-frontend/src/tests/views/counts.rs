@@ -86,7 +86,7 @@ async fn run_history(seed: u64) -> usize {
         store.ask_about(FIRST + below(2) * below(600 * S)..FIRST + 60 * MINUTE, MASKS[below(4) as usize]);
 
         let context = format!("seed {seed}, step {step}");
-        for max_age in ["0s", "30s"] {
+        for max_age in ["0s", "2m"] {
             for path in totals() {
                 store.assert_same(&format!("{path}&maxAge={max_age}"), &context).await;
             }
@@ -99,8 +99,6 @@ async fn run_history(seed: u64) -> usize {
             }
         }
     }
-    assert!(store.counting.fixture.metrics.tail_counts.get() >= STEPS, "seed {seed}");
-    assert_eq!(store.counting.fixture.metrics.tail_count_failures.get(), 0, "seed {seed}");
 
     store.send(late).await;
     store.settle().await;
@@ -203,22 +201,23 @@ async fn the_whole_days_of_a_week_share_a_job_for_totals() {
 }
 
 #[tokio::test]
-async fn a_snapshot_shows_a_masked_caller_nothing_of_hidden_spans() {
+async fn an_answer_that_may_be_older_shows_a_masked_caller_nothing_of_hidden_spans() {
     let mut store = Store::with_counted_traces(0..30).await;
     store.send((30..60).flat_map(trace).collect()).await;
     store.seal(home()).await;
     store.catch_up().await;
-    let paths = Vec::from_iter(totals().iter().chain(&views()).map(|path| format!("{path}&maxAge=30s")));
+    let paths = Vec::from_iter(totals().iter().chain(&views()).map(|path| format!("{path}&maxAge=2m")));
 
     // The first caller fills the cache with the results of all spans.
     for mask in [None, Some("{ kind != client }"), Some(BY_SERVICE), Some(BY_TEAM)] {
         store.ask_about(FIRST..FIRST + 30 * MINUTE, mask);
         for path in &paths {
-            store.assert_same(path, "with a snapshot").await;
+            store.assert_same(path, "with maxAge").await;
         }
     }
 
-    let services = format!("{SERVICES}&maxAge=30s");
+    store.settle().await;
+    let services = format!("{SERVICES}&maxAge=2m");
     assert_eq!(store.assert_same(&services, "team").await, 0);
     assert_eq!(texts(list(&store.counting.get(&services).await, "services"), "name"), ["cart"]);
 }

@@ -1,7 +1,7 @@
 //! Time of which retention has left only the errors, or whose spans are lost, is neither judged nor a baseline.
 
 use serde_json::json;
-use vivace_ledger::{BlockMeta, EntryBody, Fingerprint, KeptMinutes, Proposal};
+use vivace_ledger::{BlockMeta, EntryBody, Fingerprint, Hint, Proposal};
 use vivace_model::{BlockId, Limits, Offset, OffsetRange, Overrides, TenantId, TenantLimits, UnixNanos};
 
 use super::*;
@@ -47,7 +47,7 @@ async fn merge_keeping(caller: &Caller, minutes: u64) {
     let mut output = BlockMeta::clone(&input);
     output.id = BlockId::new(NOW, [9; 10]);
     output.level += 1;
-    output.kept_minutes = KeptMinutes(minutes as u32);
+    output.kept_minutes = Hint(minutes as u32);
     caller.fixture.store.copy(&input.path(), &output.path()).await.unwrap();
 
     let body =

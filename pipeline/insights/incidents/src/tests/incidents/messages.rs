@@ -7,9 +7,11 @@ mod damage;
 mod ignored_errors;
 mod installation;
 mod late_spans;
+mod long_jobs;
 mod refusing;
 mod replicas;
 mod secrets;
+mod unjudged_time;
 mod upgrades;
 mod weeks;
 

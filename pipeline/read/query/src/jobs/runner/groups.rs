@@ -36,12 +36,6 @@ impl<'a> JobRunner<'a> {
                 self.review.begin(shard);
             }
 
-            let remainder = self.groups[group].counts.as_ref().ok();
-            let recent = remainder.and_then(|remainder| remainder.counts.recent_sharding);
-            if let Some((changes, recent)) = self.shard_changes.as_mut().zip(recent) {
-                changes.add_recent(recent);
-            }
-
             if plan.jobs.is_empty() {
                 self.plan_group(group, self.partitions.clone())?;
             } else {

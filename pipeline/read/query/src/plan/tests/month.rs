@@ -80,13 +80,11 @@ impl Month {
         let tenant = TenantId::default();
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let counts = TenantRollups {
-            lacks_running_counts: false,
             tenant: tenant.clone(),
             folder: RollupFolder::new(&store, TOPIC, &tenant),
             catalog: Arc::default(),
             coverage: Arc::new(coverage_of(&blocks)),
-            tail: None,
-            recent_sharding: None,
+            as_of: None,
         };
 
         let folder = DigestFolder::new(&store, TOPIC, Partition(0), &tenant);
@@ -191,6 +189,7 @@ fn coverage_of(blocks: &[BlockMeta]) -> Coverage {
     let [.., previous, newest] = blocks else { panic!("a month has many blocks") };
     let tail = Tail {
         watermark: newest.start_min,
+        complete_until: newest.start_min,
         counted: vec![Arc::new(previous.clone())],
         uncounted: vec![Arc::new(newest.clone())],
     };

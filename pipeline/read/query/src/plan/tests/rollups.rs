@@ -67,9 +67,9 @@ fn stale_windows_without_counts_between_them_take_one_scan() {
 }
 
 #[test]
-fn a_counted_tail_leaves_nothing_to_scan() {
+fn an_older_answer_leaves_nothing_to_scan() {
     let mut month = Month::new();
-    month.counts.tail = Some(Arc::default());
+    month.counts.as_of = Some(month.counts.coverage.tails[&vivace_model::Partition(0)].complete_until);
 
     for text in ["{ } | rate()", BY_CALLER] {
         let query = series(text, 15 * MINUTE, MINUTE);

@@ -37,11 +37,6 @@ pub(crate) trait Dispatchable: Sync {
     /// A hash of what it reads, which the querier of an earlier job may have in its caches.
     fn affinity(&self) -> Option<u64>;
 
-    /// Whether it stays with the querier of its affinity, however busy that is.
-    fn is_pinned(&self) -> bool {
-        false
-    }
-
     /// The bytes that it may read, by the sizes of its blocks.
     fn bytes_estimated(&self) -> u64;
 
@@ -247,13 +242,6 @@ impl Dispatchable for Job {
             Task::Rollups(counts) => {
                 Some(xxh3_64(self.search.tenant.as_bytes()) ^ (counts.times.first()?.start / DAY))
             }
-            Task::Tail(tail) => {
-                let first = match &tail.round {
-                    Some(round) => round.partitions.first()?.recent?,
-                    None => tail.partitions.first()?.recent?,
-                };
-                Some(xxh3_64(self.search.tenant.as_bytes()) ^ u64::from(first.partition))
-            }
             Task::Samples(scan) => {
                 scan.samples.sections.first().map(|section| xxh3_64(section.path.as_bytes()))
             }
@@ -271,10 +259,6 @@ impl Dispatchable for Job {
                 Some(hash_of(first.block.as_ref()?) ^ part_of_block)
             }
         }
-    }
-
-    fn is_pinned(&self) -> bool {
-        matches!(&self.task, Task::Tail(tail) if tail.round.is_some())
     }
 
     fn bytes_estimated(&self) -> u64 {

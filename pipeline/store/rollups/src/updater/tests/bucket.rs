@@ -17,7 +17,7 @@ use vivace_model::{
 };
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{Search, SeriesKind};
+use vivace_proto::internal::{PartialSeries, Search, SeriesKind};
 use vivace_proto::otlp::trace::Span;
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_testkit::{numbered_span, traces_data};
@@ -205,6 +205,18 @@ impl Bucket {
 
     /// The number and total duration of the spans in the files of a day.
     async fn totals(&self, start: u64, files: &[UsableFile]) -> (u64, u64) {
+        let (found, gaps) = self.read("{ } | sum_over_time(duration)", start, files).await;
+        assert!(gaps.is_empty(), "{gaps:?}");
+        (found[0].counts.iter().sum(), found[0].values.iter().sum::<f64>().round() as u64)
+    }
+
+    /// The series of a query in the files of a day, and the times that these leave to scans.
+    pub(super) async fn read(
+        &self,
+        query: &str,
+        start: u64,
+        files: &[UsableFile],
+    ) -> (Vec<PartialSeries>, Times) {
         let reader = BlockReader::new(Arc::clone(self.store.inner()), Default::default(), Default::default());
         let inputs = files.iter().map(|file| Input {
             file: RollupFile::stored(
@@ -218,22 +230,20 @@ impl Bucket {
 
         let end = start + DAY;
         let Grid { start: grid_start, step, intervals } = Grid::range(start, end, DAY);
-        let kind =
-            Kind::Series(SeriesKind { grid_start, step, intervals, series_max: 1, ..SeriesKind::default() });
-        let search = Search {
-            query: "{ } | sum_over_time(duration)".into(),
-            start,
-            end,
-            kind: Some(kind),
-            ..Search::default()
-        };
+        let kind = Kind::Series(SeriesKind {
+            grid_start,
+            step,
+            intervals,
+            series_max: 1000,
+            ..SeriesKind::default()
+        });
+        let search = Search { query: query.into(), start, end, kind: Some(kind), ..Search::default() };
         let metrics =
             Metrics::new(&Arc::new(ScanPlan::new(&search).unwrap()), &[], GroupLimit::default()).unwrap();
 
         let (metrics, gaps) =
             Reading::new(metrics, Times::from(start..end), Vec::new(), inputs.collect()).run().await.unwrap();
-        assert!(gaps.is_empty(), "{gaps:?}");
         let Found::Series(found) = metrics.finish() else { panic!("the answer has no series") };
-        (found.series[0].counts.iter().sum(), found.series[0].values.iter().sum::<f64>().round() as u64)
+        (found.series, gaps)
     }
 }

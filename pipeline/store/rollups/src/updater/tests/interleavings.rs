@@ -66,6 +66,7 @@ async fn update_for_ever(bucket: &Bucket, partitions: Range<usize>) {
         settle_after: 2 * quiet_after,
         grace: Duration::MAX,
         head_bytes_max,
+        provisional_spans_min: Some(bucket.below(3)),
         ..Policy::default()
     };
     let mut updater = Updater::of_states(&dependencies, &bucket.states(), policy);
@@ -84,7 +85,7 @@ async fn update_for_ever(bucket: &Bucket, partitions: Range<usize>) {
 
 async fn change_and_check(bucket: &Bucket) {
     let store = bucket.store.inner();
-    let path = Path::from(format!("digests/{TOPIC}/counts-3/tenant={}/catalog.json.zst", bucket.tenant));
+    let path = Path::from(format!("digests/{TOPIC}/counts-4/tenant={}/catalog.json.zst", bucket.tenant));
     let mut steps_with_files = 0;
 
     for _ in 0..STEPS {

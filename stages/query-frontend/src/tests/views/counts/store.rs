@@ -18,7 +18,7 @@ pub(super) const FIRST: u64 = NOW.0 / (1440 * MINUTE) * 1440 * MINUTE - 30 * MIN
 pub(super) struct Store {
     pub(super) counting: Caller,
     pub(super) scanning: Caller,
-    /// That of the counting query-frontend. Running rollups advance with it.
+    /// That of the counting query-frontend.
     clock: Arc<ManualClock>,
     partitions: BTreeMap<Partition, Contents>,
 }

@@ -46,7 +46,7 @@ async fn post(caller: &Caller, path: &str, body: Json) -> (u16, Json) {
     send(caller, "save answer", path, Some(body)).await
 }
 
-async fn apply(caller: &Caller, file: &str) -> Json {
+pub(super) async fn apply(caller: &Caller, file: &str) -> Json {
     let (status, applied) = post(caller, "/api/save/alerts", json!({"file": file})).await;
     assert_eq!(status, 200, "{applied}");
     applied

@@ -4,7 +4,6 @@ use object_store::ObjectStore;
 use vivace_api::answers::{Action, AnswerScope, IncidentAnswer};
 use vivace_model::TenantId;
 use vivace_proto::internal::SearchJob;
-use vivace_proto::internal::search_job::Task;
 use vivace_storage::{Document, watch};
 
 use super::*;
@@ -162,9 +161,9 @@ async fn a_muted_incident_is_sent_when_its_mute_expires() {
 
 /// The earlier days are too large until they are recounted.
 fn refuse_earlier_days(job: &SearchJob) -> Option<tonic::Status> {
-    let reads_days = job.search.as_ref().is_some_and(|search| search.start < NOW.0 - 48 * 60 * MINUTE);
-    (reads_days && !matches!(job.task, Some(Task::Tail(_))))
-        .then(|| tonic::Status::out_of_range("too many spans"))
+    // The pass for long spans reads only the blocks that end in its time.
+    let search = job.search.as_ref().filter(|search| !search.query.contains("span:endMinute >="))?;
+    (search.start < NOW.0 - 48 * 60 * MINUTE).then(|| tonic::Status::out_of_range("too many spans"))
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ const FILTERS: [(&str, &[i32]); 3] = [
 /// The ways to a total: `maxAge`, and a further condition. No count has `uncounted`, so the last one scans all blocks.
 const PATHS: [(&str, &str); 4] = [("5m", ""), ("30s", ""), ("0s", ""), ("0s", " && span.uncounted = nil")];
 
-/// Compares all totals with what was acknowledged. Returns whether any came from a snapshot.
+/// Compares all totals with what was acknowledged. Returns whether any was an older one.
 async fn check_totals(site: &Site, context: &str) -> bool {
     let now = site.clock.now();
     let mut has_older_answer = false;
@@ -43,7 +43,7 @@ async fn check_totals(site: &Site, context: &str) -> bool {
 }
 
 /// Partitions begin to get spans at different times, and store them at different paces or not at all. Some spans are
-/// late, and some are forwarded again. Returns after how many steps a snapshot answered.
+/// late, and some are forwarded again. Returns after how many steps an answer was an older one.
 async fn run_history(seed: u64) -> u64 {
     let random = Random::seeded(seed);
     let below = |count: u64| u64::from_le_bytes(random.bytes()) % count;
@@ -52,7 +52,7 @@ async fn run_history(seed: u64) -> u64 {
 
     let mut site = Site::new(Options::default()).await;
     let mut delayed_copies: Vec<(u32, Vec<Span>)> = Vec::new();
-    let mut shared_answers = 0;
+    let mut older_answers = 0;
 
     for step in 0..STEPS {
         for (partition, spans) in std::mem::take(&mut delayed_copies) {
@@ -81,20 +81,19 @@ async fn run_history(seed: u64) -> u64 {
         }
 
         site.advance(31 + below(40)).await;
-        shared_answers += u64::from(check_totals(&site, &format!("seed {seed}, step {step}")).await);
+        older_answers += u64::from(check_totals(&site, &format!("seed {seed}, step {step}")).await);
     }
 
-    assert_eq!(site.fixture.metrics.tail_count_failures.get(), 0, "seed {seed}");
-    shared_answers
+    older_answers
 }
 
 #[tokio::test(start_paused = true)]
 async fn all_paths_agree_over_uneven_partitions_and_forwarded_copies() {
     let first_seed: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
 
-    let mut shared_answers = 0;
+    let mut older_answers = 0;
     for seed in first_seed..first_seed + 5 {
-        shared_answers += Box::pin(run_history(seed)).await;
+        older_answers += Box::pin(run_history(seed)).await;
     }
-    assert!(shared_answers >= 5, "snapshots answered only {shared_answers} times");
+    assert!(older_answers >= 5, "only {older_answers} answers were older ones");
 }

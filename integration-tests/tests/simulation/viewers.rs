@@ -1,4 +1,4 @@
-//! Viewers who accept an older answer keep the running counts going through the faults. Each answer has the spans that
+//! Viewers who accept an older answer keep asking through the faults. Each answer has the spans that
 //! had started and were acknowledged by its time, and none twice.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ fn tenants(world: &World) -> BTreeSet<TenantId> {
     world.model.traces.iter().map(|trace| trace.tenant.clone()).collect()
 }
 
-/// Looks until the time is over. Returns the number of answers from snapshots.
+/// Looks until the time is over. Returns the number of older answers.
 pub(crate) async fn view(path: Arc<QueryPath>, until: Instant) -> u64 {
     let world = &path.world;
     let mut histories: BTreeMap<TenantId, History> = BTreeMap::new();
@@ -39,7 +39,7 @@ pub(crate) async fn view(path: Arc<QueryPath>, until: Instant) -> u64 {
             let history = histories.entry(tenant.clone()).or_default();
             history.insert(world.clock.now(), world.model.acked_of(&tenant));
             match check(&path, &tenant, history, Mood::Storm).await {
-                Ok(is_shared) => answers += u64::from(is_shared),
+                Ok(is_older) => answers += u64::from(is_older),
                 Err(error) => world.journal.note(format_args!("a viewer of {tenant}: {error}")),
             }
         }
@@ -63,14 +63,14 @@ pub(crate) async fn check_calm(world: &World, paths: &[Arc<QueryPath>]) -> u64 {
     answers
 }
 
-/// Returns whether the answer was from a snapshot.
+/// Returns whether the answer was an older one.
 async fn check(path: &QueryPath, tenant: &TenantId, history: &History, mood: Mood) -> Result<bool, String> {
     let world = &path.world;
     let range = format!("start={}&end={}", START_SECONDS / 60 * 60 - 3600, START_SECONDS / 60 * 60 + 3600);
-    let url = format!("/api/metrics/query?q={QUERY}&{range}&maxAge=30s");
+    let url = format!("/api/metrics/query?q={QUERY}&{range}&maxAge=2m");
     let answer = path.json(tenant, Request::get(url)).await?;
     let Some(as_of) = answer[Freshness::AS_OF_HEADER].as_str() else { return Ok(false) };
-    let mut seconds = (START_SECONDS - 60..=world.clock.now().as_secs()).map(UnixNanos::from_secs);
+    let mut seconds = (START_SECONDS - 120..=world.clock.now().as_secs()).map(UnixNanos::from_secs);
     let as_of =
         seconds.find(|time| vivace_query::rfc_3339(*time) == as_of).expect("it is a second of the run");
 
@@ -99,7 +99,7 @@ async fn check(path: &QueryPath, tenant: &TenantId, history: &History, mood: Moo
             [&least, &found, &most].map(|all| all.get(name).copied().unwrap_or_default());
         if !(least..=most).contains(&found) {
             world.fail(format_args!(
-                "a snapshot of {tenant} as of {as_of:?} has {found} spans of {name}, expected {least} to {most}"
+                "an answer for {tenant} as of {as_of:?} has {found} spans of {name}, expected {least} to {most}"
             ));
         }
     }

@@ -78,11 +78,6 @@ impl Site {
         self.recent[partition as usize].push(record);
     }
 
-    pub(super) async fn send_trace(&mut self, partition: u32, age: u64) {
-        let spans = self.trace(partition, age);
-        self.send(partition, "first", spans).await;
-    }
-
     /// Makes a block of the recent data.
     pub(super) async fn store(&mut self, partition: u32) {
         let recent = std::mem::take(&mut self.recent[partition as usize]);
@@ -94,13 +89,10 @@ impl Site {
         self.fixture.ingest(Partition(partition), block.resource_spans.len() as u64, &block).await;
     }
 
-    /// Lets time pass second by second, so that rounds run meanwhile.
     pub(super) async fn advance(&self, seconds: u64) {
+        self.clock.advance(Duration::from_secs(seconds));
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
         self.fixture.refresh().await;
-        for _ in 0..seconds {
-            self.clock.advance(Duration::from_secs(1));
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
     }
 
     /// A total, and the time that its answer names.

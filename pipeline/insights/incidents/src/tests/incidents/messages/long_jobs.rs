@@ -1,0 +1,61 @@
+//! Jobs that run for longer than a round looks back. Each arrives when it ends. Minutes count from the first round.
+
+use super::alerts::apply;
+use super::*;
+
+const FAILING: Range<i64> = 3..13;
+const RULE: &str = "alerts:
+  - name: 'Jobs fail'
+    query: '{ span:request }'
+    measure: 'errorRate'
+    above: '50%'
+    duration: '5m'
+";
+
+/// A job that ends every six seconds in some minutes.
+fn jobs(job_minutes: u64, ends: Range<i64>) -> ResourceSpans {
+    let job = |number: i64| {
+        let end = (NOW.0 - WATCHED * MINUTE).strict_add_signed(number * 6 * S.cast_signed());
+        Span {
+            trace_id: u128::from(end).to_be_bytes().to_vec(),
+            start_time_unix_nano: end - job_minutes * MINUTE,
+            end_time_unix_nano: end,
+            ..failing(span(1, 0, 5, vec![]), FAILING.contains(&number.div_euclid(10)), "out of memory")
+        }
+    };
+    of_service("video", (ends.start * 10..ends.end * 10).map(job).collect())
+}
+
+#[tokio::test]
+async fn failing_jobs_are_sent_as_soon_as_short_ones_by_the_detector_and_by_a_rule_whose_preview_agrees() {
+    let mut courses = Vec::new();
+    for job_minutes in [0, 25, 6 * 60] {
+        let mut installation =
+            Installation::new(vec![jobs(job_minutes, -120..0)], NOW.0 - WATCHED * MINUTE).await;
+        apply(&installation.caller, RULE).await;
+        let mut watchers = [installation.watcher()];
+
+        let mut minutes = Vec::new();
+        for minute in 0..30 {
+            let resource_spans = vec![jobs(job_minutes, minute..minute + 1)];
+            installation.caller.fixture.append(home(), &[TracesData { resource_spans }]).await;
+            installation.watch(&mut watchers, 1).await;
+            minutes.resize(installation.states().len(), minute);
+        }
+
+        let told = |(message, minute): (Json, i64)| json!([message["kind"], message["state"], minute]);
+        let mut course: Vec<_> = installation.messages().into_iter().zip(minutes).map(told).collect();
+        course.sort_by_key(Json::to_string);
+        assert_eq!(course.len(), 2 * ONCE.len(), "jobs of {job_minutes} minutes: {course:?}");
+        courses.push(course);
+
+        let listed = installation.listed(30).await;
+        let alert = listed.iter().find(|incident| incident["kind"] == "alert").unwrap();
+        let rule = format!("q={}&measure=errorRate&above=50%25&duration=5m", encoded("{ span:request }"));
+        let preview = installation.caller.get(&format!("/api/saved/alerts/preview?{rule}")).await;
+        let [previewed] = list(&preview, "incidents") else { panic!("{preview}") };
+        assert_eq!([&previewed["sinceMs"], &previewed["untilMs"]], [&alert["sinceMs"], &alert["untilMs"]]);
+    }
+    assert_eq!(courses[1], courses[0]);
+    assert_eq!(courses[2], courses[0]);
+}

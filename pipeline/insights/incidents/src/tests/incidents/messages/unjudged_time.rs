@@ -1,0 +1,50 @@
+//! Time that is too much work for a page to replay, and that the watcher has not judged.
+
+use super::*;
+
+const SERVICES: u64 = 30;
+const MINUTES: u64 = 4 * 60;
+
+/// Four hours that end some minutes before now. In their third hour, the first service fails for 20 minutes.
+fn many_services(end_minutes_ago: u64) -> Vec<ResourceSpans> {
+    let service = |service: u64| {
+        let request = |number: u64| {
+            let has_failed = service == 0 && (80..100).contains(&(number / 20));
+            let time = end_minutes_ago * 30 + number * 3 / 2;
+            of_request(failing(span(1, 0, 2, vec![]), has_failed, "no"), time, service << 32 | number)
+        };
+        of_service(&format!("service-{service}"), (1..MINUTES * 20).map(request).collect())
+    };
+    (0..SERVICES).map(service).collect()
+}
+
+fn failing_services(answer: &Json, key: &str) -> Vec<Json> {
+    let errors = list(answer, key).iter().filter(|change| change["kind"] == "errors");
+    errors.map(|change| change["service"].clone()).collect()
+}
+
+#[tokio::test]
+async fn a_page_names_the_time_until_the_watcher_has_filled_it_in() {
+    // The spans reach the present, or were imported a day later.
+    for end_minutes_ago in [0, 24 * 60] {
+        let mut installation = Installation::new(many_services(end_minutes_ago), NOW.0).await;
+        let minutes = end_minutes_ago + MINUTES;
+
+        let page = installation.ask("/api/changes?", minutes).await;
+        assert!(page["message"].as_str().unwrap().contains("is not judged yet"), "{page}");
+        assert_eq!(failing_services(&page, "changes"), [""; 0]);
+        let all = installation.ask("/api/incidents?", minutes).await;
+        assert_eq!(failing_services(&all, "incidents"), ["service-0"]);
+
+        installation.caller.mask = Some("{ kind = server }");
+        let masked = installation.ask("/api/changes?", minutes).await;
+        assert_eq!(failing_services(&masked, "changes"), ["service-0"], "{masked}");
+        installation.caller.mask = None;
+
+        installation.watch(&mut [installation.watcher()], 2).await;
+        let page = installation.ask("/api/changes?", minutes).await;
+        assert_eq!(page["message"], json!(null));
+        assert_eq!(failing_services(&page, "changes"), ["service-0"]);
+        assert_eq!(installation.states(), [""; 0]);
+    }
+}
