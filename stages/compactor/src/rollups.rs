@@ -46,6 +46,8 @@ struct Timers {
     round: Duration,
     /// By default, twice the greatest age of an ingester's block.
     quiet: Duration,
+    /// The interval of updates while a job or the deletion of a retired file waits for its time.
+    waiting: Duration,
     /// How long a few new spans wait.
     patience: Duration,
     /// Other compactors and commands change a catalog, too.
@@ -55,9 +57,11 @@ struct Timers {
 impl Timers {
     fn of(config: &Config) -> Self {
         let poll = config.look_every.saturating_mul(10);
+        let quiet = config.look_every.saturating_mul(2).min(config.settle_after);
         Self {
             round: config.look_every.min(config.settle_after).clamp(ROUND_MIN, ROUND_MAX),
-            quiet: config.look_every.saturating_mul(2).min(config.settle_after),
+            quiet,
+            waiting: quiet.min(config.grace),
             patience: poll.min(config.settle_after),
             poll,
         }
@@ -116,7 +120,7 @@ impl Turn {
         } else if self.blocks != self.blocks_at_update {
             timers.patience
         } else if self.progress.is_waiting {
-            timers.quiet
+            timers.waiting
         } else {
             timers.poll
         };

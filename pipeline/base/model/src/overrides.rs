@@ -129,7 +129,7 @@ impl TenantOverrides {
         Key {
             name: "shard_size",
             value: "u32",
-            meaning: "Partitions that the tenant's traces are hashed over; 0: all. On Kafka, a tenant without this key has an automatic shard.",
+            meaning: "Partitions that the tenant's traces are hashed over; 0: all. With multi-tenancy, a tenant without this key has an automatic shard.",
             keys: &[],
         },
         Key::group("ingestion", IngestionOverrides::KEYS),

@@ -15,6 +15,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use vivace_digest::DigestError;
 
+pub(crate) use self::sum::Listing;
 use self::sum::{Sum, Summand};
 use self::upload::Upload;
 use crate::file::footer::{UsedPage, page_time};

@@ -94,11 +94,15 @@ impl PackedSketch {
         }
 
         let mut totals = vec![0_u64; places];
-        for (code, count) in cells {
+        for &(code, count) in &cells {
             let total = &mut totals[usize::from(code - first)];
             *total = total.saturating_add(count);
         }
-        (first..=u16::MAX).zip(totals).filter(|(_, count)| *count > 0).collect()
+
+        cells.clear();
+        let places = totals.into_iter().enumerate().filter(|(_, count)| *count > 0);
+        cells.extend(places.map(|(place, count)| (first + place as u16, count)));
+        cells
     }
 }
 
@@ -164,19 +168,28 @@ fn decode(mut bytes: &[u8]) -> Vec<(u16, u64)> {
     let mut cells = Vec::with_capacity(bytes.len() / 2);
 
     let mut position = 0_u64;
-    while !bytes.is_empty()
-        && let Ok(distance) = decode_varint(&mut bytes)
-    {
+    while let Some(distance) = take_varint(&mut bytes) {
         if distance == 0 {
             position = 0;
             continue;
         }
 
         position = position.saturating_add(distance);
-        let (Ok(code), Ok(count)) = (u16::try_from(position - 1), decode_varint(&mut bytes)) else { break };
+        let (Ok(code), Some(count)) = (u16::try_from(position - 1), take_varint(&mut bytes)) else { break };
         cells.push((code, count));
     }
     cells
+}
+
+/// Nearly all numbers of a sketch take one byte, and a call would cost more than reading it.
+#[inline]
+fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
+    let (&first, rest) = bytes.split_first()?;
+    if first >= 0x80 {
+        return decode_varint(bytes).ok();
+    }
+    *bytes = rest;
+    Some(first.into())
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(super) struct Summand {
 }
 
 /// A table that is no rollup. It limits its own size, and is not divided into shards.
-trait Listing: Default {
+pub(crate) trait Listing: Default {
     fn of_content(content: &[u8]) -> Option<Self>;
 
     /// Adds the cells for whose start `keeps` holds, as periods of this length.
