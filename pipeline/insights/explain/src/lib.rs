@@ -26,6 +26,7 @@ mod gaps;
 mod headline;
 mod instances;
 mod links;
+mod long_requests;
 mod open_incident;
 mod operations;
 mod outlined_trace;
@@ -147,7 +148,12 @@ async fn compare(
             .listing()
             .with_detection(question.detection.clone());
         let asked = &mut question;
-        let apply = |scope: Scope| async move { baseline::apply(&scope, asked, baselines).await };
+        let apply = |scope: Scope| async move {
+            let name = baseline::apply(&scope, asked, baselines).await?;
+            let by_end = Box::pin(long_requests::select_by_end(&scope, asked, about));
+            scope.optional("long requests may be missing", by_end).await;
+            Ok(name)
+        };
 
         let mut answer = QueryResult::new(());
         let baseline_name = answer.absorb(scope.run("baseline", apply).await?);

@@ -129,6 +129,7 @@ fn replay(rule: &Rule, mut windows: Windows) -> AlertPreview {
 pub async fn doubt(scope: Scope, rule: Rule) -> Result<Option<String>, QueryError> {
     let scope = scope.within(rule.resources.clone()).estimating(true);
     let mut aggregate = scope.aggregate();
+    aggregate.by_end = true;
     let all = aggregate.count(rule.spans.clone(), &[]);
 
     let mut having = Vec::new();

@@ -445,10 +445,12 @@ impl Search<'_> {
 
         if !asks_remote && self.is_too_long(&replay) {
             let [start, end] = [wanted.start, wanted.end].map(|minute| rfc_3339(UnixNanos(nanos_of(minute))));
-            let cause =
-                format!("the time from {start} to {end} is not judged yet; `vivace incidents` judges it now");
+            let cause = format!(
+                "the time from {start} to {end} is not judged yet; `vivace incidents` lists them all"
+            );
             // The records of an idle tenant end with its spans.
-            if !self.recorded.is_idle || !self.recorded.watched.contains(wanted.start) {
+            let is_after_spans = self.recorded.is_idle && self.recorded.watched.contains(wanted.start);
+            if !is_after_spans && self.has_unwatched_spans(scope, wanted).await? {
                 scope.note_omission(NOT_JUDGED, cause);
             }
             return Ok(Default::default());

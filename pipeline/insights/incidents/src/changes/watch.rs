@@ -69,7 +69,7 @@ pub struct Progress {
     #[serde(default)]
     format: String,
     upgrade: Option<Upgrade>,
-    /// Whether no round has found spans of the last hour or two. The end of an import is no outage.
+    /// Whether no round has found spans of the last hour. The end of an import is no outage.
     #[serde(default)]
     is_import: bool,
 }
@@ -317,8 +317,8 @@ impl Watch {
         incidents.extend(present.open().filter(|incident| reader.is_credible(incident)).cloned());
 
         Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await;
-        let is_import =
-            was_import && hours.points(HOUR).range(hour_of(until).saturating_sub(HOUR)..).next().is_none();
+        let last_hour = depth.aggregate(scope, &(until.saturating_sub(HOUR)..until), 1);
+        let is_import = was_import && Box::pin(Totals::of(scope, last_hour)).await?.first().is_none();
         for incident in &mut incidents {
             incident.is_withheld |= is_import;
         }

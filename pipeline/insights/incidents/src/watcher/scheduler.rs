@@ -178,12 +178,14 @@ impl Watcher {
     }
 }
 
-/// Applies retention to the records of inactive tenants, and returns those that must still be watched.
+/// Applies retention to the records of inactive tenants, and returns those that must still be watched. These include
+/// the tenants that have spans and no records, as after an upgrade or a restore, because pages wait for their records.
 async fn sweep(shared: &Shared, last_spans: &LastSpans) -> Result<BTreeSet<TenantId>, DocumentError> {
     let store = &IncidentStores::of(&shared.api).records;
-    let mut unfinished = BTreeSet::new();
+    let mut unfinished: BTreeSet<_> = last_spans.keys().cloned().collect();
 
     for tenant in watch::tenants(&**store.bucket()).await? {
+        unfinished.remove(&tenant);
         let is_watched = shared.config.watches(&tenant);
         let idle = shared.api.now().since(last_spans.get(&tenant).copied().unwrap_or_default());
         if is_watched && idle <= ACTIVE_WITHIN {

@@ -2,6 +2,8 @@
 //! have the end of a long one as a dimension. So one pass counts the short spans of the time. Another one groups the
 //! long spans of the days before by their end, which then gives each group its interval.
 
+use std::ops::Range;
+
 use vivace_model::UnixNanos;
 use vivace_model::span_time::LONG_SPAN_NANOS;
 use vivace_model::time_units::{DAY, HOUR, MINUTE};
@@ -11,6 +13,15 @@ use vivace_traceql_syntax::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal}
 use super::{Aggregate, Groups};
 use crate::query_result::Reply;
 use crate::{Caller, Engine};
+
+/// The condition that a span is long, and ends in some whole minutes.
+pub fn ends_within(time: &Range<u64>) -> FieldExpr {
+    let minute = |nanos: u64| Literal::Int((nanos / MINUTE).cast_signed());
+    FieldExpr::all([
+        Intrinsic::EndMinute.op(BinaryOp::GreaterOrEqual, minute(time.start)),
+        Intrinsic::EndMinute.op(BinaryOp::Less, minute(time.end)),
+    ])
+}
 
 impl Engine {
     /// The time and the steps of the aggregate must be whole minutes.
@@ -23,16 +34,12 @@ impl Engine {
             let is_hourly = grid.start.is_multiple_of(HOUR) && grid.step.is_multiple_of(HOUR);
             let (end, unit) =
                 if is_hourly { (Intrinsic::EndHour, HOUR) } else { (Intrinsic::EndMinute, MINUTE) };
-            let minute = |nanos: u64| Literal::Int((nanos / MINUTE).cast_signed());
 
             let first_start = time.start.saturating_sub(LONG_SPAN_NANOS.end) / DAY * DAY;
             let mut long = aggregate.during(first_start..time.end, None);
             long.ends_since = UnixNanos(time.start);
             for grouping in &mut long.groupings {
-                grouping.spans = grouping.spans.clone().and(FieldExpr::all([
-                    Intrinsic::EndMinute.op(BinaryOp::GreaterOrEqual, minute(time.start)),
-                    Intrinsic::EndMinute.op(BinaryOp::Less, minute(time.end)),
-                ]));
+                grouping.spans = grouping.spans.clone().and(ends_within(&(time.start..time.end)));
                 grouping.by.push(end.into());
             }
 

@@ -8,15 +8,16 @@ use std::ops::Range;
 use vivace_detector::{Minute, Part, SeriesKey, Service};
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_model::IndirectSort;
-use vivace_query::{Groups, Measures, QueryError, compute};
+use vivace_model::span_time::LONG_SPAN_NANOS;
+use vivace_query::{Groups, Measures, QueryError, compute, ends_within};
 use vivace_summaries::errors::kind_id;
 use vivace_summaries::roles::is_request;
 use vivace_summaries::timeline::Axis;
 use vivace_summaries::{Scope, is_in_environment};
 use vivace_traceql_syntax::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
 
-use crate::changes::counting::{Environment, Sender, aggregate, exact_groups, label, nanos_of};
-use crate::changes::error_counts::total;
+use crate::changes::counting::{Environment, Sender, aggregate, exact_groups, label, minute_of, nanos_of};
+use crate::changes::error_counts::{Counted, total};
 
 /// Maximum number of environments in which one answer has a level. Each takes three queries.
 const ENVIRONMENTS_MAX: usize = 4;
@@ -54,21 +55,19 @@ pub(super) struct Origins {
 
 impl Place {
     pub(super) async fn failures(&self, scope: &Scope, time: &Range<Minute>) -> Result<Failures, QueryError> {
-        let counted =
-            total(scope, Some(self.condition()), &(nanos_of(time.start)..nanos_of(time.end))).await?;
-        if !counted.is_exact || counted.is_damaged {
-            return Err(QueryError::TooLarge("not all errors could be read and told apart".into()));
-        }
-
         let operation = Attribute::from(Intrinsic::Operation);
         let mut aggregate = aggregate(scope, time, 1);
         aggregate.grid = None;
         let by_operation = aggregate.group(
             Pipeline::filter([self.condition(), is_request()]),
             &Sender::attributes_and([operation.clone()]),
-            Measures { errors: true, ..Measures::COUNT },
+            Measures { errors: true, max: Some(Intrinsic::Duration.into()), ..Measures::COUNT },
         );
         let groups = exact_groups(scope, aggregate).await?;
+
+        let all_stats = groups.of(by_operation).flat_map(|group| group.intervals).map(|(_, stats)| stats);
+        let longest = all_stats.filter(|stats| stats.errors > 0).map(|stats| stats.max() as u64).max();
+        let counted = self.origins(scope, time, longest.unwrap_or_default()).await?;
 
         compute(move || {
             let mut failures = Failures::default();
@@ -81,7 +80,7 @@ impl Place {
                 }
             }
 
-            for group in counted.errors.table().groups() {
+            for group in counted.iter().flat_map(|counted| counted.errors.table().groups()) {
                 let origins = failures.origins.entry(kind_id(&group)).or_default();
                 origins.all += group.total.errors() as f64;
                 origins.healed += group.total.healed() as f64;
@@ -89,6 +88,32 @@ impl Place {
             Ok(failures)
         })
         .await
+    }
+
+    /// The errors that belong to the requests of a time, the longest failed one of which took so many nanoseconds.
+    async fn origins(
+        &self,
+        scope: &Scope,
+        time: &Range<Minute>,
+        longest: u64,
+    ) -> Result<Vec<Counted>, QueryError> {
+        let time = nanos_of(time.start)..nanos_of(time.end);
+        let mut counted = vec![total(scope, Some(self.condition()), &time).await?];
+
+        // Requests count by their end, and errors by their start. Only a scan finds the errors that end in a time.
+        if longest >= LONG_SPAN_NANOS.start {
+            let earlier = nanos_of(minute_of(time.start.saturating_sub(longest)))..time.start;
+            match total(scope, Some(FieldExpr::all([self.condition(), ends_within(&time)])), &earlier).await {
+                // Failures without an origin are not accounted for, so their incident is sent.
+                Err(QueryError::GivenUp) => {}
+                long => counted.push(long?),
+            }
+        }
+
+        if counted.iter().any(|counted| !counted.is_exact || counted.is_damaged) {
+            return Err(QueryError::TooLarge("not all errors could be read and told apart".into()));
+        }
+        Ok(counted)
     }
 
     /// When the last error of a kind ended, if the range of the scope has one.

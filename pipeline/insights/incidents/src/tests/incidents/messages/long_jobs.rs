@@ -12,15 +12,16 @@ const RULE: &str = "alerts:
     duration: '5m'
 ";
 
-/// A job that ends every six seconds in some minutes.
-fn jobs(job_minutes: u64, ends: Range<i64>) -> ResourceSpans {
+/// A job that ends every six seconds in some minutes. While they are failing, one in so many does.
+fn jobs(job_minutes: u64, ends: Range<i64>, failing_one_in: i64) -> ResourceSpans {
     let job = |number: i64| {
         let end = (NOW.0 - WATCHED * MINUTE).strict_add_signed(number * 6 * S.cast_signed());
+        let has_failed = FAILING.contains(&number.div_euclid(10)) && number % failing_one_in == 0;
         Span {
             trace_id: u128::from(end).to_be_bytes().to_vec(),
             start_time_unix_nano: end - job_minutes * MINUTE,
             end_time_unix_nano: end,
-            ..failing(span(1, 0, 5, vec![]), FAILING.contains(&number.div_euclid(10)), "out of memory")
+            ..failing(span(1, 0, 5, vec![]), has_failed, "out of memory")
         }
     };
     of_service("video", (ends.start * 10..ends.end * 10).map(job).collect())
@@ -31,13 +32,14 @@ async fn failing_jobs_are_sent_as_soon_as_short_ones_by_the_detector_and_by_a_ru
     let mut courses = Vec::new();
     for job_minutes in [0, 25, 6 * 60] {
         let mut installation =
-            Installation::new(vec![jobs(job_minutes, -120..0)], NOW.0 - WATCHED * MINUTE).await;
-        apply(&installation.caller, RULE).await;
+            Installation::new(vec![jobs(job_minutes, -120..0, 1)], NOW.0 - WATCHED * MINUTE).await;
+        let applied = apply(&installation.caller, RULE).await;
+        assert!(!applied.to_string().contains("no recent span"), "{applied}");
         let mut watchers = [installation.watcher()];
 
         let mut minutes = Vec::new();
         for minute in 0..30 {
-            let resource_spans = vec![jobs(job_minutes, minute..minute + 1)];
+            let resource_spans = vec![jobs(job_minutes, minute..minute + 1, 1)];
             installation.caller.fixture.append(home(), &[TracesData { resource_spans }]).await;
             installation.watch(&mut watchers, 1).await;
             minutes.resize(installation.states().len(), minute);
@@ -55,7 +57,27 @@ async fn failing_jobs_are_sent_as_soon_as_short_ones_by_the_detector_and_by_a_ru
         let preview = installation.caller.get(&format!("/api/saved/alerts/preview?{rule}")).await;
         let [previewed] = list(&preview, "incidents") else { panic!("{preview}") };
         assert_eq!([&previewed["sinceMs"], &previewed["untilMs"]], [&alert["sinceMs"], &alert["untilMs"]]);
+
+        for incident in &listed {
+            let why = installation.caller.explanation_of(incident).await;
+            assert!(why["summary"].as_str().unwrap().contains("out of memory"), "{job_minutes}: {why}");
+        }
     }
     assert_eq!(courses[1], courses[0]);
     assert_eq!(courses[2], courses[0]);
+}
+
+#[tokio::test]
+async fn an_ignored_error_mutes_failing_jobs_of_any_length() {
+    for job_minutes in [0, 25] {
+        let spans = vec![jobs(job_minutes, -120..FAILING.end, 3)];
+        let start = NOW.0 - WATCHED * MINUTE;
+        let mut installation = Installation::new(spans, start + FAILING.end as u64 * MINUTE).await;
+
+        installation.ask("/api/metrics/errors?", HISTORY).await;
+        installation.caller.ignore("out of memory").await;
+        let listed = installation.listed(15).await;
+        let errors = listed.iter().find(|incident| incident["kind"] == "errors").unwrap();
+        assert_eq!(errors["muted"], true, "{job_minutes}: {errors}");
+    }
 }

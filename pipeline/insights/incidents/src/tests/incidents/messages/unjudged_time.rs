@@ -25,24 +25,31 @@ fn failing_services(answer: &Json, key: &str) -> Vec<Json> {
 
 #[tokio::test]
 async fn a_page_names_the_time_until_the_watcher_has_filled_it_in() {
-    // The spans reach the present, or were imported a day later.
-    for end_minutes_ago in [0, 24 * 60] {
+    // The spans reach the present, or were imported later.
+    for end_minutes_ago in [0, 70, 24 * 60, 6 * 24 * 60] {
         let mut installation = Installation::new(many_services(end_minutes_ago), NOW.0).await;
         let minutes = end_minutes_ago + MINUTES;
 
         let page = installation.ask("/api/changes?", minutes).await;
-        assert!(page["message"].as_str().unwrap().contains("is not judged yet"), "{page}");
+        assert!(page["message"].as_str().unwrap().contains("incidents may be missing"), "{page}");
         assert_eq!(failing_services(&page, "changes"), [""; 0]);
         let all = installation.ask("/api/incidents?", minutes).await;
         assert_eq!(failing_services(&all, "incidents"), ["service-0"]);
 
-        installation.caller.mask = Some("{ kind = server }");
-        let masked = installation.ask("/api/changes?", minutes).await;
-        assert_eq!(failing_services(&masked, "changes"), ["service-0"], "{masked}");
-        installation.caller.mask = None;
+        if end_minutes_ago == 0 {
+            assert!(page["message"].as_str().unwrap().contains("is not judged yet"), "{page}");
+            installation.caller.mask = Some("{ kind = server }");
+            let masked = installation.ask("/api/changes?", minutes).await;
+            assert_eq!(failing_services(&masked, "changes"), ["service-0"], "{masked}");
+            installation.caller.mask = None;
+        }
 
+        // The oldest import is no news when the watcher starts.
+        if end_minutes_ago > 24 * 60 {
+            installation.round(&mut [], Duration::from_hours(2)).await;
+        }
         installation.watch(&mut [installation.watcher()], 2).await;
-        let page = installation.ask("/api/changes?", minutes).await;
+        let page = installation.ask("/api/changes?", minutes + 3 * 60).await;
         assert_eq!(page["message"], json!(null));
         assert_eq!(failing_services(&page, "changes"), ["service-0"]);
         assert_eq!(installation.states(), [""; 0]);
