@@ -60,7 +60,11 @@ function ofChosenRange<T, L extends Load<T>>(load: L): L & OfRange {
  * Loads at once for other parameters or another choice of range, and after a pause if the range has only moved on.
  * It loads nothing without parameters.
  */
-export function createPacedLoad<P, T>(reads: Reads, params: () => P | undefined, fetch: Fetch<P, T>): Load<T> & OfRange {
+export function createPacedLoad<P, T>(
+  reads: Reads,
+  params: () => P | undefined,
+  fetch: Fetch<P, T>,
+): Load<T> & OfRange {
   const load = createLoad(
     () => {
       const asked = params();
