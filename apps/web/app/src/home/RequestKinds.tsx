@@ -138,6 +138,10 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
     () => (isAsked() ? { q: hasScopeAttributes() || areAll() ? `{ ${REQUESTS} }` : ROOTS } : undefined),
     explain,
   );
+  const ask = (): void => {
+    if (isAsked()) mean.reload();
+    else setAsked(true);
+  };
   const columns = (): Column<BreakdownRow>[] => columnsOf(!kinds.value()?.more);
   const table = createTable(columns, () => kinds.value()?.rows ?? [], {
     rest: () => (kinds.value()?.more ? { q: kinds.value()?.q ?? "", by: BY } : undefined),
@@ -149,7 +153,7 @@ export function RequestKinds(props: { overview: Overview | undefined }): JSX.Ele
         <h2>Where requests spend their time</h2>
         <EstimateNote load={kinds} />
         <Show when={!mean.value() && kinds.value()?.rows.length}>
-          <button type="button" class="link" disabled={isAsked() && !mean.error()} onClick={() => setAsked(true)}>
+          <button type="button" class="link" disabled={isAsked() && !mean.error()} onClick={ask}>
             {isAsked() && !mean.error() ? "Explaining…" : "Explain all"}
           </button>
         </Show>

@@ -40,7 +40,7 @@ intrinsics! {
     StartTime              Span  Int         [START_TIME]        "span:startTime";
     /// Unix nanoseconds.
     EndTime                Span  Int         [START_TIME, DURATION_NANOS] "span:endTime";
-    /// The minute since 1970 in which a long span ends; nil for the others. Only aggregates by the end ask for it.
+    /// The minute since 1970 in which a long span ends; nil for the others. Incidents of long spans go by it.
     EndMinute              Span  Int         [START_TIME, DURATION_NANOS] "span:endMinute";
     /// The same for the hour.
     EndHour                Span  Int         [START_TIME, DURATION_NANOS] "span:endHour";
