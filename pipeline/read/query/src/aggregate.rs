@@ -19,7 +19,7 @@ pub use vivace_traceql_results::table::Stats;
 use vivace_traceql_results::{SeriesMerger, ValueCounts};
 use vivace_traceql_syntax::ast::Pipeline;
 
-pub use self::by_end::ends_within;
+pub use self::by_end::{counts_within, ends_within};
 pub use self::groups::{Group, Groups};
 use self::passes::PassPlanner;
 pub use self::request::{Aggregate, GroupingId, Measures};

@@ -57,7 +57,9 @@ mod trace;
 mod trace_request;
 mod view;
 
-pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS, ends_within};
+pub use aggregate::{
+    Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS, counts_within, ends_within,
+};
 pub use caller::Caller;
 pub use complete_time::CompleteTime;
 pub use compute::{compute, compute_over};

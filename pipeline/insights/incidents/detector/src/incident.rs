@@ -68,7 +68,7 @@ pub struct Incident {
     /// The ids of the answers whose ignored errors account for its last minutes. The caller sets them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored_by: Vec<u64>,
-    /// Whether it gets no message, because an upgrade alone may have caused it. The caller sets it.
+    /// Whether it gets no message, because an upgrade or an import may have caused it. The caller sets it.
     #[serde(default)]
     pub is_withheld: bool,
 }

@@ -72,6 +72,9 @@ pub struct Progress {
     /// Whether no round has found spans of the last hour. The end of an import is no outage.
     #[serde(default)]
     is_import: bool,
+    /// The end of the first round after that. An incident that has no later minute is no news either.
+    #[serde(default)]
+    import_end: Minute,
 }
 
 /// The checkpoints that release 0.6 has stored. Their roles are outdated, so only their minute is read.
@@ -249,7 +252,8 @@ impl Watch {
         answers: &[IncidentAnswer],
     ) -> Result<Round, QueryError> {
         let mut lateness = progress.as_ref().map(|progress| progress.lateness.clone()).unwrap_or_default();
-        let was_import = progress.as_ref().is_none_or(|progress| progress.is_import);
+        let was_import = progress.as_ref().map(|progress| progress.is_import);
+        let import_end = progress.as_ref().map_or(0, |progress| progress.import_end);
         let (stored, upgrade) =
             progress.map(|progress| progress.upgraded(depth, judged_until(scope))).unwrap_or_default();
         let stored_next = stored.as_ref().map(|checkpoints| checkpoints.next);
@@ -318,9 +322,11 @@ impl Watch {
 
         Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await;
         let last_hour = depth.aggregate(scope, &(until.saturating_sub(HOUR)..until), 1);
-        let is_import = was_import && Box::pin(Totals::of(scope, last_hour)).await?.first().is_none();
+        let is_import =
+            was_import != Some(false) && Box::pin(Totals::of(scope, last_hour)).await?.first().is_none();
+        let import_end = if was_import == Some(true) && !is_import { until } else { import_end };
         for incident in &mut incidents {
-            incident.is_withheld |= is_import;
+            incident.is_withheld |= is_import || incident.until <= import_end;
         }
         require_complete(scope)?;
 
@@ -344,6 +350,7 @@ impl Watch {
                 format,
                 upgrade,
                 is_import,
+                import_end,
                 ..Progress::default()
             },
             judged: time_of(&judged),

@@ -23,6 +23,17 @@ pub fn ends_within(time: &Range<u64>) -> FieldExpr {
     ])
 }
 
+/// The spans that count in some whole minutes, among those that start before their end. It takes a scan.
+pub fn counts_within(time: &Range<u64>) -> FieldExpr {
+    let starts_within =
+        Intrinsic::StartTime.op(BinaryOp::GreaterOrEqual, Literal::Int(time.start.cast_signed()));
+    FieldExpr::any([ends_within(time), FieldExpr::all([is_short(), starts_within])])
+}
+
+fn is_short() -> FieldExpr {
+    FieldExpr::Not(Box::new(Intrinsic::EndMinute.is_present()))
+}
+
 impl Engine {
     /// The time and the steps of the aggregate must be whole minutes.
     pub(super) fn groups_by_end<'a>(&'a self, caller: &'a Caller, aggregate: Aggregate) -> Reply<'a, Groups> {
@@ -45,8 +56,7 @@ impl Engine {
 
             let mut short = aggregate;
             for grouping in &mut short.groupings {
-                grouping.spans =
-                    grouping.spans.clone().and(FieldExpr::Not(Box::new(Intrinsic::EndMinute.is_present())));
+                grouping.spans = grouping.spans.clone().and(is_short());
             }
 
             let mut answer = self.groups_of(caller, short).await?;

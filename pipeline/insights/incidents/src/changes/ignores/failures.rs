@@ -9,7 +9,7 @@ use vivace_detector::{Minute, Part, SeriesKey, Service};
 use vivace_input::ENVIRONMENT_KEYS;
 use vivace_model::IndirectSort;
 use vivace_model::span_time::LONG_SPAN_NANOS;
-use vivace_query::{Groups, Measures, QueryError, compute, ends_within};
+use vivace_query::{Groups, Measures, QueryError, compute, counts_within};
 use vivace_summaries::errors::kind_id;
 use vivace_summaries::roles::is_request;
 use vivace_summaries::timeline::Axis;
@@ -67,7 +67,8 @@ impl Place {
 
         let all_stats = groups.of(by_operation).flat_map(|group| group.intervals).map(|(_, stats)| stats);
         let longest = all_stats.filter(|stats| stats.errors > 0).map(|stats| stats.max() as u64).max();
-        let counted = self.origins(scope, time, longest.unwrap_or_default()).await?;
+        let time = nanos_of(time.start)..nanos_of(time.end);
+        let counted = self.origins(scope, &time, longest.unwrap_or_default()).await?;
 
         compute(move || {
             let mut failures = Failures::default();
@@ -80,7 +81,8 @@ impl Place {
                 }
             }
 
-            for group in counted.iter().flat_map(|counted| counted.errors.table().groups()) {
+            let groups = counted.errors.table().groups();
+            for group in groups.into_iter().filter(|group| is_over(group.total.last_end, &time)) {
                 let origins = failures.origins.entry(kind_id(&group)).or_default();
                 origins.all += group.total.errors() as f64;
                 origins.healed += group.total.healed() as f64;
@@ -91,26 +93,22 @@ impl Place {
     }
 
     /// The errors that belong to the requests of a time, the longest failed one of which took so many nanoseconds.
-    async fn origins(
-        &self,
-        scope: &Scope,
-        time: &Range<Minute>,
-        longest: u64,
-    ) -> Result<Vec<Counted>, QueryError> {
-        let time = nanos_of(time.start)..nanos_of(time.end);
-        let mut counted = vec![total(scope, Some(self.condition()), &time).await?];
+    async fn origins(&self, scope: &Scope, time: &Range<u64>, longest: u64) -> Result<Counted, QueryError> {
+        let mut counted = total(scope, Some(self.condition()), time).await?;
 
-        // Requests count by their end, and errors by their start. Only a scan finds the errors that end in a time.
-        if longest >= LONG_SPAN_NANOS.start {
-            let earlier = nanos_of(minute_of(time.start.saturating_sub(longest)))..time.start;
-            match total(scope, Some(FieldExpr::all([self.condition(), ends_within(&time)])), &earlier).await {
+        // Requests count by their end, and errors by their start. Only a scan counts long errors by their end.
+        let has_later_ends =
+            counted.errors.table().groups().iter().any(|group| !is_over(group.total.last_end, time));
+        if has_later_ends || longest >= LONG_SPAN_NANOS.start {
+            let starts = nanos_of(minute_of(time.start.saturating_sub(longest)))..time.end;
+            match total(scope, Some(FieldExpr::all([self.condition(), counts_within(time)])), &starts).await {
                 // Failures without an origin are not accounted for, so their incident is sent.
                 Err(QueryError::GivenUp) => {}
-                long => counted.push(long?),
+                by_end => counted = by_end?,
             }
         }
 
-        if counted.iter().any(|counted| !counted.is_exact || counted.is_damaged) {
+        if !counted.is_exact || counted.is_damaged {
             return Err(QueryError::TooLarge("not all errors could be read and told apart".into()));
         }
         Ok(counted)
@@ -139,6 +137,11 @@ impl Place {
         };
         FieldExpr::all([environment, FieldExpr::any(self.services.iter().map(condition_of))])
     }
+}
+
+/// Whether an error that began in a time ends early enough to belong to it. A later one may be part of an outage.
+const fn is_over(end: u64, time: &Range<u64>) -> bool {
+    end < time.end + LONG_SPAN_NANOS.start
 }
 
 /// The environments in which a service has most requests in the range of the scope.

@@ -76,8 +76,55 @@ async fn an_ignored_error_mutes_failing_jobs_of_any_length() {
 
         installation.ask("/api/metrics/errors?", HISTORY).await;
         installation.caller.ignore("out of memory").await;
-        let listed = installation.listed(15).await;
-        let errors = listed.iter().find(|incident| incident["kind"] == "errors").unwrap();
+        let errors = incident_of_errors(&mut installation).await;
         assert_eq!(errors["muted"], true, "{job_minutes}: {errors}");
     }
+}
+
+/// Jobs end every six seconds until now. `job` gets the number of one, counted back, and gives its seconds and error.
+async fn with_jobs(job: impl Fn(u64) -> (u64, Option<&'static str>)) -> Installation {
+    let job = |number: u64| {
+        let (seconds, error) = job(number);
+        let end = NOW.0 - number * 6 * S;
+        Span {
+            trace_id: u128::from(number).to_be_bytes().to_vec(),
+            start_time_unix_nano: end - seconds * S,
+            end_time_unix_nano: end,
+            ..failing(span(1, 0, 5, vec![]), error.is_some(), error.unwrap_or_default())
+        }
+    };
+    Installation::new(vec![of_service("video", (1..2400).map(job).collect())], NOW.0).await
+}
+
+async fn incident_of_errors(installation: &mut Installation) -> Json {
+    installation.listed(15).await.into_iter().find(|incident| incident["kind"] == "errors").unwrap()
+}
+
+#[tokio::test]
+async fn failures_are_explained_if_they_are_the_only_short_jobs_or_the_only_long_ones() {
+    for (failed_seconds, other_seconds) in [(2, 1500), (1500, 2)] {
+        let mut installation = with_jobs(|number| {
+            let has_failed = number < 120 && number % 3 == 0;
+            (if has_failed { failed_seconds } else { other_seconds }, has_failed.then_some("out of memory"))
+        })
+        .await;
+
+        let incident = incident_of_errors(&mut installation).await;
+        let why = installation.caller.explanation_of(&incident).await;
+        assert!(why["summary"].as_str().unwrap().contains("out of memory"), "{failed_seconds}: {why}");
+    }
+}
+
+#[tokio::test]
+async fn an_ignored_error_hides_no_outage_of_jobs_that_began_before_it() {
+    let mut installation = with_jobs(|number| match number % 10 {
+        0 => (3600, Some("timeout")),
+        1..=3 if number < 550 => (3600, Some("out of memory")),
+        _ => (3600, None),
+    })
+    .await;
+
+    installation.ask("/api/metrics/errors?", HISTORY).await;
+    installation.caller.ignore("timeout").await;
+    assert_eq!(incident_of_errors(&mut installation).await["muted"], false);
 }

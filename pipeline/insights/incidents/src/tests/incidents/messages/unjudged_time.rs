@@ -55,3 +55,16 @@ async fn a_page_names_the_time_until_the_watcher_has_filled_it_in() {
         assert_eq!(installation.states(), [""; 0]);
     }
 }
+
+#[tokio::test]
+async fn the_errors_and_the_silence_at_the_end_of_an_import_are_not_sent_when_live_spans_follow() {
+    let request = |number: u64| {
+        let has_failed = (270..290).contains(&(number / 30));
+        of_request(failing(span(1, 0, 2, vec![]), has_failed, "no"), number, number)
+    };
+    let spans = (1..15 * 30).chain(270 * 30..400 * 30).map(request).collect();
+    let installation = Installation::new(vec![of_service("orders", spans)], NOW.0 - 18 * MINUTE).await;
+
+    installation.watch(&mut [installation.watcher()], 18).await;
+    assert_eq!(installation.states(), [""; 0]);
+}
