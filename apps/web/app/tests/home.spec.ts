@@ -32,6 +32,7 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
   );
   await expect(page.locator(".changes li")).toContainText(changes.map(({ summary }) => withShortNames(summary)));
   await expect(table.locator("tbody tr").first()).toContainText(/^checkout.*slower.*2\.32\.0 since/);
+  await page.getByRole("button", { name: "Explain all" }).click();
   await expect(page.getByRole("table", { name: "Kinds of requests" })).toContainText(/\d+ % checkout SELECT percent/);
   await expect(page.locator(".spent tr:has(.changed)")).toContainText(["POST /checkout"]);
   const colors = (): Promise<string[]> =>
