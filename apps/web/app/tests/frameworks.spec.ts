@@ -66,6 +66,7 @@ test("behind a platform that withholds its span, time is attributed and nothing 
 
   await page.goto(`${server.url}/?${times}`);
   const kinds = page.getByRole("table", { name: "Kinds of requests" }).getByRole("row", { name: "GET /items" });
+  await page.getByRole("button", { name: "Explain all" }).click();
   await expect(kinds).toHaveText([/% catalog SELECT/, /% catalog SELECT/]);
 
   await page.goto(`${server.url}/search?${times}`);

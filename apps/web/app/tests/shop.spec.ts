@@ -15,6 +15,7 @@ test("lists and traces name a loop, an exception, retries and a queue", async ({
   await expect(list("Errors by origin")).toHaveText([/payments.*KeyError: 'no exchange rate for XPF'/]);
   await page.getByRole("button", { name: "after which the request succeeded" }).click();
   await expect(list("Healed errors")).toHaveText([/payments.*HTTP 503/]);
+  await page.getByRole("button", { name: "Explain all" }).click();
   await expect(
     page.getByRole("table", { name: "Kinds of requests" }).getByRole("row", { name: "GET /orders" }),
   ).toContainText("orders SELECT product FROM items");

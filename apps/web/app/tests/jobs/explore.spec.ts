@@ -108,6 +108,7 @@ async function openService(page: Page, server: Server, name: string): Promise<vo
 test("job: the slowest endpoint, and why", async ({ page, office }) => {
   await page.goto(office.url);
   await expect(names(page, "Kinds of requests")).toHaveText([/GET \/invoice/, /POST \/chat/]);
+  await page.getByRole("button", { name: "Explain all" }).click();
   await sort(page, "Kinds of requests", "p95");
   await expect(firstCells(page, "Kinds of requests")).toHaveText([/POST \/chat/, /s$/, "3.00 s", /assistant chat/]);
   await expectAccessible(page);
