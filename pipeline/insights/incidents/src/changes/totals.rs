@@ -15,7 +15,7 @@ use crate::records::{GROWTH_ONE_IN, Watched};
 
 /// Typical number of series of a busy service, for estimates of costs.
 const SERIES_PER_SERVICE: u64 = 20;
-/// Scanning so many spans for all series costs about as much as judging a point.
+/// The number of spans whose scan costs about as much CPU time as judging one point. It is an estimate.
 const SCANNED_SPANS_PER_POINT: u64 = 2;
 
 /// Spans by service, and by the first minute of their step.

@@ -13,7 +13,7 @@ use crate::table::QUARTER_MINUTE;
 
 /// One span in this many may be provisional. With more, recounting them would save little.
 const PROVISIONAL_ONE_IN: u64 = 8;
-/// So many may be provisional in any add.
+/// The number of spans that may be provisional in any add, beyond that share.
 const PROVISIONAL_SPANS_MIN: u64 = 1000;
 /// A kind of gap with fewer examples is not taken for usual.
 const USUAL_GAPS_MIN: u32 = 16;
@@ -46,7 +46,7 @@ pub(super) enum Standing {
 }
 
 impl Divider {
-    /// For an add of so many spans.
+    /// `spans` is the number of spans that the add counts.
     pub(crate) fn new(spans: u64) -> Self {
         let room = (spans / PROVISIONAL_ONE_IN + PROVISIONAL_SPANS_MIN) as usize;
         Self { links: HashMap::default(), room, has_overflowed: false }

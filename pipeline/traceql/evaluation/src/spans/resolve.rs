@@ -99,7 +99,7 @@ impl<'a> Spans<'a> {
         Ok(Values::sparse((0..starts.len()).map(|row| (row as u32, Value::Int(time(row)))).collect()))
     }
 
-    /// When each long span ends, in units of so many nanoseconds.
+    /// The end of each long span, as Unix nanoseconds divided by `unit`.
     fn ends_of_long_spans(&self, unit: u64) -> Result<Values<'a>, EvalError> {
         let columns = self.starts()?.zip(self.ints(schema::DURATION_NANOS)?);
         let Some((starts, durations)) = columns else { return Ok(Values::none()) };

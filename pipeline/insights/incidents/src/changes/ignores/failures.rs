@@ -92,7 +92,7 @@ impl Place {
         .await
     }
 
-    /// The errors that belong to the requests of a time, the longest failed one of which took so many nanoseconds.
+    /// The errors of the requests in a time. No failed request took more than `longest` nanoseconds.
     async fn origins(&self, scope: &Scope, time: &Range<u64>, longest: u64) -> Result<Counted, QueryError> {
         let mut counted = total(scope, Some(self.condition()), time).await?;
 

@@ -51,7 +51,8 @@ impl Traffic {
     /// Jobs of twelve minutes, whose steps arrive as they end.
     fn add_jobs(&mut self) {
         for number in 0..5 {
-            let (trace, start) = (1_000_000 + number, BEGIN + 3 * number * MINUTE);
+            let trace = 1_000_000 + number;
+            let start = BEGIN + 3 * number * MINUTE;
             self.add(trace, (1, 0), SpanKind::Consumer, start..start + 12 * MINUTE, 0);
             for step in 0..12 {
                 let began = start + step * MINUTE + SECOND;

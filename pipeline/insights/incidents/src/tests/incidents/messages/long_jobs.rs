@@ -12,7 +12,7 @@ const RULE: &str = "alerts:
     duration: '5m'
 ";
 
-/// A job that ends every six seconds in some minutes. While they are failing, one in so many does.
+/// A job ends every six seconds in the minutes of `ends`. During [`FAILING`], one job in `failing_one_in` fails.
 fn jobs(job_minutes: u64, ends: Range<i64>, failing_one_in: i64) -> ResourceSpans {
     let job = |number: i64| {
         let end = (NOW.0 - WATCHED * MINUTE).strict_add_signed(number * 6 * S.cast_signed());
