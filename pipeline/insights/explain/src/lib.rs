@@ -86,6 +86,7 @@ pub async fn explain(
 }
 
 /// The same for somebody who has seen a change of some kind. Findings that can be its reason come first.
+/// A question without a query is about the roots. Behind a platform that withholds these, it is about all requests.
 pub async fn explain_about(
     engine: &Arc<Engine>,
     caller: &Caller,
@@ -93,7 +94,15 @@ pub async fn explain_about(
     baselines: &[Baseline],
     about: Option<ChangeKind>,
 ) -> Result<QueryResult<Explanation>, QueryError> {
-    Box::pin(compare_requests(engine, caller, question, baselines, about)).await
+    let of_roots = Box::pin(compare(engine, caller, question.clone(), baselines, about)).await?;
+    if !question.requests.is_all() || of_roots.value.window.requests > 0 {
+        return Ok(of_roots);
+    }
+
+    let requests = RequestQuery::parse("{ span:request }")?;
+    let of_requests =
+        Box::pin(compare(engine, caller, Question { requests, ..question }, baselines, about)).await?;
+    Ok(if of_requests.value.window.requests > 0 { of_requests } else { of_roots })
 }
 
 /// Explains a change by the parameters that it has for this. The watcher of incidents calls it for its messages.
@@ -111,25 +120,6 @@ pub fn explain_change<'a>(
 /// Whether a question asks for the mean of all traces, as the start page does.
 fn is_overview(question: &Question) -> bool {
     question.selections().len() == 1 && baseline::breadth(&question.requests) == Some(Breadth::Traces)
-}
-
-/// A question without a query is about the roots. Behind a platform that withholds these, it is about all requests.
-async fn compare_requests(
-    engine: &Arc<Engine>,
-    caller: &Caller,
-    question: Question,
-    baselines: &[Baseline],
-    about: Option<ChangeKind>,
-) -> Result<QueryResult<Explanation>, QueryError> {
-    let of_roots = Box::pin(compare(engine, caller, question.clone(), baselines, about)).await?;
-    if !question.requests.is_all() || of_roots.value.window.requests > 0 {
-        return Ok(of_roots);
-    }
-
-    let requests = RequestQuery::parse("{ span:request }")?;
-    let of_requests =
-        Box::pin(compare(engine, caller, Question { requests, ..question }, baselines, about)).await?;
-    Ok(if of_requests.value.window.requests > 0 { of_requests } else { of_roots })
 }
 
 async fn compare(

@@ -17,11 +17,13 @@ use super::request_query::RequestQuery;
 struct Side {
     requests: RequestQuery,
     starts: Range<UnixNanos>,
-    /// Whether most of them, or most of the failed ones, began before the time.
-    began_before: bool,
+    all: Stats,
+    /// The long ones among them.
+    long: Stats,
 }
 
-/// Selects the long requests of both sides by their end, if the window would otherwise miss most of its requests.
+/// Selects the long requests of both sides by their end, if they are most of what the window is to explain.
+/// Otherwise a single request of hours would make it read those hours.
 pub(super) async fn select_by_end(
     scope: &Scope,
     question: &mut Question,
@@ -35,7 +37,12 @@ pub(super) async fn select_by_end(
 
     let requests = question.requests.clone().or_roots();
     let window = Side::of(scope, &requests, &question.range).await?;
-    if window.began_before {
+    let Side { all, long, .. } = &window;
+    let is_of_long_requests = 2 * long.count > all.count
+        || 2 * long.errors > all.errors
+        || (about == Some(ChangeKind::Slower) && 2.0 * long.sum > all.sum);
+
+    if is_of_long_requests {
         let baseline = Side::of(scope, &requests, &baseline).await?;
         (question.requests, question.range) = (window.requests, window.starts);
         (question.baseline_requests, question.baseline_range) =
@@ -48,25 +55,21 @@ impl Side {
     async fn of(scope: &Scope, requests: &RequestQuery, time: &Range<UnixNanos>) -> Result<Self, QueryError> {
         let nanos = time.start.0..time.end.0;
         let duration = Some(Intrinsic::Duration.into());
-        let errors = Measures { errors: true, ..Measures::COUNT };
+        let measures = Measures { errors: true, sum: duration.clone(), max: duration, ..Measures::COUNT };
 
         let scope = scope.apart(time.clone());
         let mut aggregate = scope.aggregate();
         aggregate.by_end = true;
-        let all = aggregate.group(requests.spans(), &[], errors.clone());
-        let measures = Measures { sum: duration.clone(), max: duration, ..errors };
+        let all = aggregate.group(requests.spans(), &[], measures.clone());
         let long = aggregate.group(requests.spans().and(ends_within(&nanos)), &[], measures);
         let read = move |groups: &Groups| [all, long].map(|grouping| groups.total(grouping));
         let [all, long]: [Stats; 2] = scope.read(aggregate, read).await?;
 
-        // A request that ends at a random moment of the time began before it with a chance of duration / length.
-        let length = time.end.since(time.start).as_nanos() as f64;
-        let chance = (long.sum / long.count.max(1) as f64 / length).min(1.0);
-        let is_most = |long: u64, all: u64| 2.0 * chance * long as f64 > all as f64;
         Ok(Self {
             requests: requests.clone().and(counts_within(&nanos)),
             starts: time.start.before(Duration::from_nanos(long.max() as u64))..time.end,
-            began_before: is_most(long.count, all.count) || is_most(long.errors, all.errors),
+            all,
+            long,
         })
     }
 }

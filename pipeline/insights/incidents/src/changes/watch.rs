@@ -32,6 +32,8 @@ use crate::records::{Detection, Recorded, StallCause, Watched, WithDetection, ti
 const UNSETTLED: Minute = 15;
 /// The points that rewinds may read in a minute on average, so that a steady back-fill takes a small share of a core.
 const REWOUND_POINTS: u64 = 200_000;
+/// The end of an import that no live span has followed yet.
+const STILL_IMPORTING: Minute = Minute::MAX;
 
 /// The histories of a tenant, between the rounds of its watcher.
 pub struct Watch {
@@ -69,10 +71,7 @@ pub struct Progress {
     #[serde(default)]
     format: String,
     upgrade: Option<Upgrade>,
-    /// Whether no round has found spans of the last hour. The end of an import is no outage.
-    #[serde(default)]
-    is_import: bool,
-    /// The end of the first round after that. An incident that has no later minute is no news either.
+    /// For a tenant that had only old spans at first: the end of the first round with spans of the last hour.
     #[serde(default)]
     import_end: Minute,
 }
@@ -252,8 +251,7 @@ impl Watch {
         answers: &[IncidentAnswer],
     ) -> Result<Round, QueryError> {
         let mut lateness = progress.as_ref().map(|progress| progress.lateness.clone()).unwrap_or_default();
-        let was_import = progress.as_ref().map(|progress| progress.is_import);
-        let import_end = progress.as_ref().map_or(0, |progress| progress.import_end);
+        let import_end = progress.as_ref().map(|progress| progress.import_end);
         let (stored, upgrade) =
             progress.map(|progress| progress.upgraded(depth, judged_until(scope))).unwrap_or_default();
         let stored_next = stored.as_ref().map(|checkpoints| checkpoints.next);
@@ -321,12 +319,9 @@ impl Watch {
         incidents.extend(present.open().filter(|incident| reader.is_credible(incident)).cloned());
 
         Box::pin(self.complete(scope, &mut incidents, answers, upgrade.as_ref(), until)).await;
-        let last_hour = depth.aggregate(scope, &(until.saturating_sub(HOUR)..until), 1);
-        let is_import =
-            was_import != Some(false) && Box::pin(Totals::of(scope, last_hour)).await?.first().is_none();
-        let import_end = if was_import == Some(true) && !is_import { until } else { import_end };
+        let import_end = Box::pin(end_of_import(scope, depth, import_end, until)).await?;
         for incident in &mut incidents {
-            incident.is_withheld |= is_import || incident.until <= import_end;
+            incident.is_withheld |= is_of_import(incident, import_end);
         }
         require_complete(scope)?;
 
@@ -349,7 +344,6 @@ impl Watch {
                 ignored: self.ignored(),
                 format,
                 upgrade,
-                is_import,
                 import_end,
                 ..Progress::default()
             },
@@ -450,6 +444,31 @@ impl Watch {
         now.merge(self.settled.during(&time_of(&(first_hour..hour_of(judged.start)))));
         self.settled = now;
     }
+}
+
+/// The [`Progress::import_end`] after a round, given the `stored` one.
+async fn end_of_import(
+    scope: &Scope,
+    depth: Depth,
+    stored: Option<Minute>,
+    until: Minute,
+) -> Result<Minute, QueryError> {
+    if let Some(end) = stored.filter(|end| *end != STILL_IMPORTING) {
+        return Ok(end);
+    }
+
+    let last_hour = depth.aggregate(scope, &(until.saturating_sub(HOUR)..until), 1);
+    if Totals::of(scope, last_hour).await?.first().is_none() {
+        return Ok(STILL_IMPORTING);
+    }
+    Ok(if stored.is_some() { until } else { 0 })
+}
+
+/// Whether no live span shows an incident. The end of an import is no outage, even if its services never return.
+fn is_of_import(incident: &Incident, import_end: Minute) -> bool {
+    incident.symptoms().all(|symptom| {
+        symptom.until <= import_end || (symptom.signal.is_absence() && symptom.since < import_end)
+    })
 }
 
 /// Spans that cannot be read for now would look like silent services. If an optional part has met another version, its

@@ -212,8 +212,9 @@ pub(super) fn detail(incident: &Incident) -> Phrase {
     sentences.extend(effects_in_same_service(incident));
     sentences.extend(effects_elsewhere(incident));
     if incident.is_withheld {
-        sentences
-            .push("It was not sent, because the upgrade of Vivace may have brought it to light.".to_owned());
+        sentences.push(
+            "It was not sent, because it may be due to an upgrade of Vivace, or to an import.".to_owned(),
+        );
     }
 
     let worsening = incident

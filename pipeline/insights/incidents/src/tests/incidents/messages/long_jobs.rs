@@ -116,6 +116,18 @@ async fn failures_are_explained_if_they_are_the_only_short_jobs_or_the_only_long
 }
 
 #[tokio::test]
+async fn requests_that_hang_for_minutes_are_not_in_the_baseline_of_their_explanation() {
+    for hung_seconds in [120, 600] {
+        let seconds = |number: u64| if number < 110 && number.is_multiple_of(5) { hung_seconds } else { 1 };
+        let mut installation = with_jobs(|number| (seconds(number), None)).await;
+
+        let listed = installation.listed(15).await;
+        let why = installation.caller.explanation_of(&listed[0]).await;
+        assert_eq!(why["baseline"]["meanMs"], 1000.0, "{hung_seconds}: {why}");
+    }
+}
+
+#[tokio::test]
 async fn an_ignored_error_hides_no_outage_of_jobs_that_began_before_it() {
     let mut installation = with_jobs(|number| match number % 10 {
         0 => (3600, Some("timeout")),

@@ -62,9 +62,12 @@ async fn the_errors_and_the_silence_at_the_end_of_an_import_are_not_sent_when_li
         let has_failed = (270..290).contains(&(number / 30));
         of_request(failing(span(1, 0, 2, vec![]), has_failed, "no"), number, number)
     };
-    let spans = (1..15 * 30).chain(270 * 30..400 * 30).map(request).collect();
-    let installation = Installation::new(vec![of_service("orders", spans)], NOW.0 - 18 * MINUTE).await;
+    for live_service in ["orders", "mail"] {
+        let imported = of_service("orders", (270 * 30..400 * 30).map(request).collect());
+        let live = of_service(live_service, (1..15 * 30).map(request).collect());
+        let installation = Installation::new(vec![imported, live], NOW.0 - 18 * MINUTE).await;
 
-    installation.watch(&mut [installation.watcher()], 18).await;
-    assert_eq!(installation.states(), [""; 0]);
+        installation.watch(&mut [installation.watcher()], 18).await;
+        assert_eq!(installation.states(), [""; 0], "{live_service}");
+    }
 }
