@@ -54,22 +54,32 @@ async fn count(
         groupings.push((aggregate.group(Pipeline::filter([spans.clone()]), &by, measures.clone()), *kind));
     }
 
-    // What retention has left of older steps would look like an outage.
-    let complete_since = scope.complete_time(&time).since.0;
-
     let own_scope = scope.clone();
     let read = move |groups: &Groups| {
         let curves = groupings.into_iter().map(|(grouping, kind)| {
             let (all, bad) = series_of(groups, grouping, kind);
-            let frame = Frame::new(&own_scope, Steps::of(&[axis]), [&all].into_iter());
-            let value_at = |time: u64| {
-                value(kind, frame.steps.step_of(time), &all, &bad, &frame).filter(|_| time >= complete_since)
-            };
-            shown.shown().map(|step| value_at(shown.time(step))).collect()
+            draw(&own_scope, shown, axis, kind, &all, &bad)
         });
         curves.collect()
     };
     scope.read(aggregate, read).await
+}
+
+/// The curve of a deploy, from the requests of its service in the steps of the axis.
+pub(super) fn curve_of_deploy(scope: &Scope, axis: Axis, requests: &Series) -> Curve {
+    draw(scope, axis, axis, ChangeKind::Version, requests, &Series::default())
+}
+
+/// The series have the steps of `counted`.
+fn draw(scope: &Scope, shown: Axis, counted: Axis, kind: ChangeKind, all: &Series, bad: &Series) -> Curve {
+    // What retention has left of older steps would look like an outage.
+    let complete_since = scope.complete_time(&shown.times(&shown.shown())).since.0;
+
+    let frame = Frame::new(scope, Steps::of(&[counted]), [all].into_iter());
+    let value_at = |time: u64| {
+        value(kind, frame.steps.step_of(time), all, bad, &frame).filter(|_| time >= complete_since)
+    };
+    shown.shown().map(|step| value_at(shown.time(step))).collect()
 }
 
 /// All spans of a grouping, and those with the outcome that the change is about.

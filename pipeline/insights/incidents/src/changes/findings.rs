@@ -483,10 +483,19 @@ impl Search<'_> {
     /// Whether an hour of the time may have spans that the watcher has not judged.
     async fn has_unwatched_spans(&self, scope: &Scope, time: &Range<Minute>) -> Result<bool, QueryError> {
         let is_unwatched = |hour: &Minute| !self.recorded.watched.contains(hour + HOUR - 1);
-        match Totals::of(scope, aggregate(scope, &(hour_of(time.start)..time.end), HOUR)).await {
-            Err(QueryError::GivenUp) => Ok(true),
-            totals => Ok(totals?.points(HOUR).keys().any(is_unwatched)),
+
+        // The last day mostly decides, and a month has thirty times its totals.
+        let last_day = hour_of(time.start.max(time.end.saturating_sub(DAY)));
+        for part in [last_day..time.end, hour_of(time.start)..last_day] {
+            let totals = match Totals::of(scope, aggregate(scope, &part, HOUR)).await {
+                Err(QueryError::GivenUp) => return Ok(true),
+                totals => totals?,
+            };
+            if totals.points(HOUR).keys().any(is_unwatched) {
+                return Ok(true);
+            }
         }
+        Ok(false)
     }
 
     /// Keeps each incident once: as its record if the watcher saw all of it, and otherwise as it was replayed.

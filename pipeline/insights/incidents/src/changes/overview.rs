@@ -19,8 +19,10 @@ use vivace_summaries::timeline::{Axis, millis};
 use vivace_traceql_syntax::ast::{Attribute, Field, Pipeline};
 
 use super::counting::nanos_of;
+use super::curves::curve_of_deploy;
 use super::findings::{Findings, Replaying, findings_in};
 use super::question::kind_of;
+use super::report::Draft;
 use super::series::{self, Frame, Series};
 use super::steps::Steps;
 use super::versions::Versions;
@@ -76,7 +78,8 @@ pub(super) async fn overview(scope: Scope, service: Option<&str>) -> Result<Over
     incidents
         .retain(|incident| !incident.is_harmless() || nanos_of(incident.opened_at) >= scope.range.start.0);
     report::sort(&mut incidents);
-    let deploys = report::deploys(&scope, &versions, &incidents);
+    let mut deploys = report::deploys(&scope, &versions, &incidents);
+    shown.draw(&scope, &mut deploys);
     let mut changes = report::changes(&scope, shown.axis, &incidents, &stalls, deploys).await?;
     if has_requests {
         let environments = shown.environments.values().flatten().cloned().collect();
@@ -159,6 +162,15 @@ impl Shown {
         }
         Series::join(&mut shown.requests, whole_step.requests);
         Ok(shown)
+    }
+
+    /// Gives deploys their curves, which saves a query for every few of them. Its series do not tell namesakes apart.
+    fn draw(&self, scope: &Scope, deploys: &mut [Draft]) {
+        for Draft { change, .. } in deploys.iter_mut().filter(|deploy| deploy.change.namespace.is_none()) {
+            if let Some(requests) = self.requests.get(&Name::of_text(&change.service)) {
+                change.curve = curve_of_deploy(scope, self.axis, requests);
+            }
+        }
     }
 
     /// The services with spans in the range, or in the day before its end.

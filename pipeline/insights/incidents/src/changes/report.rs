@@ -29,9 +29,9 @@ const CHANGES_MAX: usize = 1000;
 /// The most changes that get a curve. Each costs a grouping.
 const CURVES_MAX: usize = 100;
 
-/// A change that still lacks its curve.
+/// A change that may still lack its curve.
 pub(super) struct Draft {
-    change: Change,
+    pub(super) change: Change,
     /// The spans that the curve shows.
     spans: FieldExpr,
 }
@@ -203,7 +203,7 @@ pub(super) async fn changes(
         if change.id.is_some() {
             answers::attach(&mut change, &given, end_ms, scope.caller.is_masked());
         }
-        drawn.push((spans, change.kind));
+        drawn.extend(change.curve.is_empty().then_some((spans, change.kind)));
         changes.push(change);
     }
 
@@ -211,7 +211,7 @@ pub(super) async fn changes(
     // The culprit may be outside the scope.
     let whole = scope.clone().in_environment(scope.resources.environment());
     let curves = Box::pin(curves(&whole, axis, &drawn)).await;
-    for (change, curve) in changes.iter_mut().zip(curves) {
+    for (change, curve) in changes.iter_mut().filter(|change| change.curve.is_empty()).zip(curves) {
         change.curve = curve;
     }
     for (change, incident) in changes.iter_mut().zip(incidents) {

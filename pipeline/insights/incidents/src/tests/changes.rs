@@ -326,6 +326,10 @@ async fn a_harmless_version_is_explained_only_until_the_next_change() {
     let [slower, version] = list(&answer, "changes") else { panic!("{answer}") };
     assert_eq!(json!([slower["version"], version["summary"]]), json!([null, "orders runs version 2"]));
     assert_eq!(version["explain"]["end"], json!((slower["sinceMs"].as_u64().unwrap() / 1000).to_string()));
+
+    let mut means: Vec<_> = list(version, "curve").iter().filter_map(Json::as_f64).collect();
+    means.dedup();
+    assert_eq!((means.first(), means.last()), (Some(&20e6), Some(&200e6)));
 }
 
 /// A message each second, which has waited `wait(second)` milliseconds. A linked consumer begins a new trace.

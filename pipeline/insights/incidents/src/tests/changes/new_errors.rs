@@ -87,6 +87,14 @@ async fn a_new_error_is_listed_with_its_first_trace_and_version_from_scans_and_f
 }
 
 #[tokio::test]
+async fn the_first_trace_of_an_error_without_a_message_is_not_a_healthy_one_of_the_same_moment() {
+    let caller = orders(|age| coupon(age).map(|_| String::new()), Vec::new()).await;
+
+    let answer = caller.get("/api/changes?").await;
+    assert_eq!(answer["changes"][0]["newError"]["traceID"], format!("{:032x}", 595), "{answer}");
+}
+
+#[tokio::test]
 async fn an_error_of_several_operations_is_one_kind() {
     let error_at = |age| coupon(age).or_else(|| (age == 300).then(|| "no coupon 7".to_owned()));
     let caller = orders(error_at, Vec::new()).await;
