@@ -1,4 +1,4 @@
-//! What watching many small tenants costs, and how far the watcher trails, beside a server that does not watch.
+//! What many small tenants cost with the watcher and without it, and how far the watcher trails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,35 +52,35 @@ impl WatchTenants {
         ];
         let servers = self.servers.start(&settings).await?;
         let mut table = format!(
-            "| {} tenants | % of a core for watching | its store requests a minute | largest lag, seconds |\n\
-             | --- | ---: | ---: | ---: |\n",
+            "| {} tenants | % of a core | without the watcher | store requests a minute | without the watcher \
+             | largest lag, seconds |\n| --- | ---: | ---: | ---: | ---: | ---: |\n",
             self.tenants
         );
 
         for (name, senders) in [("each sends six traces a minute", self.tenants), ("none sends", 0)] {
             pass(&servers, senders, SETTLING_MINUTES).await?;
-            let before = Usage::of_watching(&servers).await?;
+            let before = Usage::of_both(&servers).await?;
             let lag = pass(&servers, senders, self.minutes).await?;
-            let after = Usage::of_watching(&servers).await?;
+            let after = Usage::of_both(&servers).await?;
 
             let minutes = f64::from(self.minutes);
-            let percent = 100.0 * (after.cpu_seconds - before.cpu_seconds) / (minutes * MINUTE.as_secs_f64());
-            let requests = (after.store_requests - before.store_requests) / minutes;
-            table += &format!("| {name} | {percent:.1} | {requests:.0} | {lag} |\n");
+            let [percent, unwatched_percent] = [0, 1].map(|server| {
+                100.0 * (after[server].cpu_seconds - before[server].cpu_seconds)
+                    / (minutes * MINUTE.as_secs_f64())
+            });
+            let [requests, unwatched_requests] =
+                [0, 1].map(|server| (after[server].store_requests - before[server].store_requests) / minutes);
+            table += &format!(
+                "| {name} | {percent:.1} | {unwatched_percent:.1} | {requests:.0} | {unwatched_requests:.0} | {lag} |\n"
+            );
         }
         Ok(table)
     }
 }
 
 impl Usage {
-    /// What the first server has used beyond the second.
-    async fn of_watching(servers: &[Server; 2]) -> Result<Self> {
-        let watching = Self::of(&servers[0]).await?;
-        let other = Self::of(&servers[1]).await?;
-        Ok(Self {
-            cpu_seconds: watching.cpu_seconds - other.cpu_seconds,
-            store_requests: watching.store_requests - other.store_requests,
-        })
+    async fn of_both(servers: &[Server; 2]) -> Result<[Self; 2]> {
+        Ok([Self::of(&servers[0]).await?, Self::of(&servers[1]).await?])
     }
 
     async fn of(server: &Server) -> Result<Self> {

@@ -343,7 +343,9 @@ impl Fixture {
             let states = self.states().await;
             let blocks = states.iter().flat_map(|state| state.live().to_vec());
             for tenant in blocks.map(|block| block.tenant.clone()).collect::<BTreeSet<_>>() {
-                Box::pin(vivace_rollups::count_all(&counting, &tenant, &states)).await.unwrap();
+                Box::pin(vivace_rollups::count_all(&counting, &tenant, &states, Default::default()))
+                    .await
+                    .unwrap();
             }
         })
     }

@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use vivace_block::{BlockReader, ReaderConfig};
 use vivace_ledger::{BlockMeta, Chain};
 use vivace_memory::Governor;
-use vivace_model::{BlockId, Partition, Random, Sharding, SystemClock, TenantId};
-use vivace_rollups::{Dependencies, RollupFolder, count_all};
+use vivace_model::{BlockId, Clock, Partition, Random, Sharding, SystemClock, TenantId, UnixNanos};
+use vivace_rollups::{Dependencies, Policy, RollupFolder, count_all};
 
 use super::subject::{Subject, files_below, link_all, partitions_of};
-use super::team::PARTITIONS;
+use super::team::{DAY_SECONDS, MIDNIGHT, PARTITIONS};
 use crate::fresh;
 use crate::process::{IDLE, metric, wait_idle};
 use crate::stack::data_set::TOPIC;
@@ -96,7 +96,8 @@ pub(super) fn in_first_copy(block: &BlockMeta) -> BlockMeta {
     BlockMeta { partition: FIRST_COPY, sharding: Sharding::all(PARTITIONS + 1), ..block.clone() }
 }
 
-/// Merges the last count files of each day. A compactor waits with that until they are old.
+/// Merges the last count files of each day, and makes those before yesterday coarse. A compactor waits with that until
+/// they are old.
 async fn settle_counts(folder: &Path, partitions: u32) -> Result<()> {
     let store: Arc<dyn ObjectStore> = Arc::new(LocalFileSystem::new_with_prefix(folder)?);
     let mut states = Vec::new();
@@ -112,7 +113,9 @@ async fn settle_counts(folder: &Path, partitions: u32) -> Result<()> {
         memory: Governor::unlimited(),
         attributes: Vec::new(),
     };
-    count_all(&dependencies, &TenantId::default(), &states).await?;
+    let fine_for = SystemClock.now().since(UnixNanos::from_secs(MIDNIGHT - DAY_SECONDS / 2));
+    let policy = Policy { fine_for: Some(fine_for), ..Policy::default() };
+    count_all(&dependencies, &TenantId::default(), &states, policy).await?;
     Ok(())
 }
 

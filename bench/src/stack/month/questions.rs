@@ -17,9 +17,8 @@ const SERIES: &str = "/api/metrics/query_range";
 const RATE: &str = "{ } | rate() by (resource.service.name)";
 const ROUTE_P95: &str = "{ kind = server } | quantile_over_time(duration, .95) by (span.http.route)";
 const OF_SERVICE: &str = r#"{ resource.service.name = "team0-tier2" }"#;
-const FIRST_REQUESTS: &str = r#"{ nestedSetParent < 0 && (span:request || span:call = "remote")
-    && (span.messaging.operation.type = nil || span.messaging.operation.type != "receive")
-    && (span.messaging.operation = nil || span.messaging.operation != "receive") }"#;
+const FIRST_REQUESTS: &str =
+    r#"{ nestedSetParent < 0 && (span:request || span:call = "remote") && !span:connection }"#;
 const QUEUES: &str = "{ kind = producer || kind = consumer } | count_over_time() \
     by (resource.service.name, kind, span.messaging.destination.name, span.messaging.destination)";
 
@@ -233,7 +232,8 @@ fn pages() -> Vec<Question> {
         beside: vec![
             get("/api/metrics/errors?extrapolate=true&limit=100&sample=true&maxAge=2m"),
             Request::new(
-                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=8&sample=true&maxAge=2m",
+                "/api/metrics/breakdown?extrapolate=true&by=service&by=operation&limit=200&totals=true&sample=true\
+                 &maxAge=2m",
                 Some(FIRST_REQUESTS),
             ),
             environments.clone(),

@@ -5,7 +5,6 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
-use vivace_traceql_results::quantile;
 use vivace_traceql_syntax::ast::{Attribute, Pipeline};
 
 use crate::roles::{is_timed, latency_flags};
@@ -35,14 +34,17 @@ pub struct LatencyTally {
 impl Latency {
     /// The stats need [`Measures::latency`](vivace_query::Measures::latency).
     pub fn of(stats: &Stats) -> Self {
-        let sketch = stats.sketch().map(|(duration, count)| (duration as f64, count));
-        let [p50, p95] = [0.5, 0.95].map(|share| {
-            // A sketch rounds durations, so its quantile may lie beyond the shortest or the longest span.
-            let estimate = quantile(share, sketch.clone()).round() as u64;
-            estimate.min(stats.max() as u64).max(stats.min() as u64)
-        });
+        Self::with_sketched_spans(stats).0
+    }
 
-        Self { requests: stats.count, errors: stats.errors, p50, p95 }
+    /// The same, and the number of spans that its quantiles rest on.
+    pub fn with_sketched_spans(stats: &Stats) -> (Self, u64) {
+        let (spans, quantiles) = stats.quantiles(&[0.5, 0.95]);
+        // A sketch rounds durations, so its quantile may lie beyond the shortest or the longest span.
+        let [p50, p95] = [quantiles[0], quantiles[1]]
+            .map(|estimate| (estimate as u64).min(stats.max() as u64).max(stats.min() as u64));
+
+        (Self { requests: stats.count, errors: stats.errors, p50, p95 }, spans)
     }
 }
 

@@ -274,8 +274,9 @@ pub async fn count_all(
     dependencies: &Dependencies,
     tenant: &TenantId,
     states: &[PartitionState],
+    policy: Policy,
 ) -> Result<RollupCatalog, DigestError> {
-    let mut updater = Updater::of_states(dependencies, states, Policy::default());
+    let mut updater = Updater::of_states(dependencies, states, policy);
     let mut progress = Progress { has_more: true, ..Progress::default() };
     while progress.has_more {
         updater.update(tenant, &mut progress, &|_| false).await?;

@@ -28,6 +28,7 @@ mod sketch;
 mod sort_key;
 pub mod table;
 mod trace_weights;
+mod varint;
 
 pub use collect::series::compare::FACET_VALUES_MAX;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};

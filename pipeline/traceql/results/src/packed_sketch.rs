@@ -3,10 +3,10 @@
 //! The bytes are varints: for each rounded value its distance from the one before, and its count. A distance of 0 has
 //! no count, and begins another ascending run. So adding only appends, and runs are joined once they have doubled.
 
-use prost::encoding::{decode_varint, encode_varint};
 use vivace_proto::internal::PartialSeries;
 
 use crate::sketch::Cell;
+use crate::varint::{push_varint, take_varint};
 
 /// Runs are not joined for fewer bytes.
 const JOIN_BYTES_MIN: usize = 32;
@@ -59,6 +59,15 @@ impl PackedSketch {
 
         if length > length_max {
             *self = Self::from_bytes(encode(self.joined()));
+        }
+    }
+
+    /// The sum of many sketches. Unlike adding them one by one, it decodes each only once.
+    pub(crate) fn sum_of(parts: &[&Self]) -> Self {
+        let runs: Vec<&[u8]> = parts.iter().map(|part| part.bytes.as_slice()).collect();
+        match parts {
+            [only] => Self::clone(only),
+            _ => Self::from_bytes(encode(Self::from_bytes(runs.join(&0)).joined())),
         }
     }
 
@@ -153,8 +162,8 @@ fn encode(cells: impl IntoIterator<Item = (u16, u64)>) -> Vec<u8> {
             position = 0;
         }
 
-        encode_varint(next - position, &mut bytes);
-        encode_varint(count, &mut bytes);
+        push_varint(next - position, &mut bytes);
+        push_varint(count, &mut bytes);
         position = next;
     }
 
@@ -179,17 +188,6 @@ fn decode(mut bytes: &[u8]) -> Vec<(u16, u64)> {
         cells.push((code, count));
     }
     cells
-}
-
-/// Nearly all numbers of a sketch take one byte, and a call would cost more than reading it.
-#[inline]
-fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let (&first, rest) = bytes.split_first()?;
-    if first >= 0x80 {
-        return decode_varint(bytes).ok();
-    }
-    *bytes = rest;
-    Some(first.into())
 }
 
 #[cfg(test)]
@@ -219,16 +217,21 @@ mod tests {
         ) {
             let mut expected = BTreeMap::<Cell, u64>::new();
             let mut sum = PackedSketch::default();
+            let mut sketches = Vec::new();
             for part in parts {
                 let counts = part.into_iter().map(|(share, count)| ((share * exponents).exp2() - 1.0, count));
                 for (value, count) in counts.clone().filter(|(_, count)| *count > 0) {
                     *expected.entry(Cell::new(0, value)).or_default() += count;
                 }
-                sum.add(&PackedSketch::from_bytes(PackedSketch::of(counts).into_bytes()));
+                let sketch = PackedSketch::from_bytes(PackedSketch::of(counts).into_bytes());
+                sum.add(&sketch);
+                sketches.push(sketch);
             }
 
             let expected: Vec<_> = expected.into_iter().map(|(cell, count)| (cell.value(), count)).collect();
-            prop_assert_eq!(sum.counts().collect::<Vec<_>>(), expected);
+            for sum in [sum, PackedSketch::sum_of(&Vec::from_iter(&sketches))] {
+                prop_assert_eq!(&sum.counts().collect::<Vec<_>>(), &expected);
+            }
         }
 
         #[test]

@@ -53,7 +53,7 @@ async fn count(rig: &Rig) -> RollupFolder {
         attributes: Vec::new(),
     };
 
-    count_all(&dependencies, &TenantId::default(), &[rig.state().await]).await.unwrap();
+    count_all(&dependencies, &TenantId::default(), &[rig.state().await], Default::default()).await.unwrap();
     RollupFolder::new(store, topic, &TenantId::default())
 }
 

@@ -290,7 +290,7 @@ impl Series {
             let stats = self.drawable(step, frame);
             curves.error_share.push(stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)));
 
-            let latency = timed.drawable(step, frame).filter(|stats| has_quantiles(stats)).map(Latency::of);
+            let latency = timed.drawable(step, frame).and_then(latency_of);
             curves.p50.push(latency.as_ref().map(|latency| latency.p50));
             curves.p95.push(latency.map(|latency| latency.p95));
         }
@@ -299,9 +299,9 @@ impl Series {
 }
 
 /// The spans before the range are counted without quantiles, and may be nearly all of the first step.
-fn has_quantiles(stats: &Stats) -> bool {
-    let sketched: u64 = stats.sketch().map(|(_, count)| count).sum();
-    sketched >= (stats.count / CUT_STEP_ONE_IN).max(1)
+fn latency_of(stats: &Stats) -> Option<Latency> {
+    let (latency, sketched) = Latency::with_sketched_spans(stats);
+    (sketched >= (stats.count / CUT_STEP_ONE_IN).max(1)).then_some(latency)
 }
 
 impl Frame {

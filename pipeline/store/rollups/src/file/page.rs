@@ -112,10 +112,10 @@ pub(crate) fn decode(
 ) -> Option<Rollup> {
     let frames = Frames::decode(page.clone()).ok()?;
     let tuples = StoredTuples::decode(decompress(&frames.tuples)?).ok()?.to_tuples(positions)?;
-    let mut rollup = StoredCells::decode(decompress(&frames.cells)?).ok()?.to_rollup(tuples, period)?;
+    let mut rollup = StoredCells::decode(&*decompress(&frames.cells)?).ok()?.to_rollup(tuples, period)?;
 
     if detail >= Detail::Durations {
-        let stored = StoredDurations::decode(decompress(&frames.durations)?).ok()?;
+        let stored = StoredDurations::decode(&*decompress(&frames.durations)?).ok()?;
         rollup.durations = stored.to_durations(&rollup.cells)?;
     }
     if detail == Detail::Sketches {

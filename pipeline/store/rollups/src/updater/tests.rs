@@ -196,7 +196,9 @@ async fn a_long_history_is_rebuilt_from_its_end() {
     assert_eq!(scanned, 62);
     assert!(!coverage.stale.overlaps(&(UnixNanos(MIDNIGHT - 8 * HOUR)..UnixNanos(MIDNIGHT))));
 
-    let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states()).await.unwrap();
+    let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states(), Default::default())
+        .await
+        .unwrap();
     assert_eq!((bucket.check().await.1, catalog.files.len()), (0, 3));
 }
 

@@ -3,12 +3,11 @@
 
 use std::ops::Range;
 
-use prost::encoding::{decode_varint, encode_varint};
-
 use super::{Durations, Rollup};
 use crate::PackedSketch;
 use crate::collect::series::buckets;
 use crate::sketch::DROPPED_BITS;
+use crate::varint::{push_varint, take_varint};
 
 /// The values of a sketch from one power of two to the next.
 const VALUES: usize = 32;
@@ -57,12 +56,10 @@ impl Bins {
 
         let mut sketch = cell.sketch;
         let mut bin = cell.bounds[0].unwrap_or(0);
-        while !sketch.is_empty()
-            && let Ok(entry) = decode_varint(&mut sketch)
-        {
+        while let Some(entry) = take_varint(&mut sketch) {
             let mut skip = entry & SKIP_MAX;
             if skip == SKIP_MAX {
-                let Ok(further) = decode_varint(&mut sketch) else { return };
+                let Some(further) = take_varint(&mut sketch) else { return };
                 skip = skip.wrapping_add(further);
             }
 
@@ -132,16 +129,6 @@ impl Bins {
             next_bin = bin + 1;
         }
         start..sketches.len() as u32
-    }
-}
-
-/// Nearly all numbers of a sketch take one byte.
-#[inline]
-fn push_varint(number: u64, bytes: &mut Vec<u8>) {
-    if number < 0x80 {
-        bytes.push(number as u8);
-    } else {
-        encode_varint(number, bytes);
     }
 }
 

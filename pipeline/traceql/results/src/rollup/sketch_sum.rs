@@ -1,15 +1,16 @@
 //! The durations of several cells, for one step of a series.
 //!
 //! Adding two encoded sketches decodes both and encodes the result, and a step may get a cell from each of many pages.
-//! So cells are only appended, and added up once they have doubled.
-
-use prost::encoding::{decode_varint, encode_varint};
+//! So cells are only appended, and added up once they are several times as large as the last sum.
 
 use super::Rollup;
 use super::bins::{Bins, CellDurations};
+use crate::varint::{push_varint, take_varint};
 
 /// Parts are not added up for fewer bytes.
 const PENDING_BYTES: usize = 512;
+/// Nor until they have grown by this factor.
+const GROWTH: usize = 4;
 
 /// A list of parts. Each has four varints before its sketch: its weight, one more than the bin of each bound or 0, and
 /// the size of the sketch.
@@ -24,7 +25,7 @@ impl SketchSum {
     /// Adds each duration of the cell with this index `weight` times. The bins must be empty, and stay so.
     pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize, weight: u64, bins: &mut Bins) {
         self.push(&CellDurations::of(rollup, index), weight);
-        if self.parts.len() > 2 * self.summed_bytes + PENDING_BYTES {
+        if self.parts.len() > GROWTH * self.summed_bytes + PENDING_BYTES {
             self.add_up(bins);
         }
     }
@@ -34,7 +35,7 @@ impl SketchSum {
         let mut parts = self.parts.as_slice();
         while !parts.is_empty() {
             let [weight, shortest, longest, bytes]: [u64; 4] =
-                std::array::from_fn(|_| decode_varint(&mut parts).expect("it has written each part"));
+                std::array::from_fn(|_| take_varint(&mut parts).expect("it has written each part"));
             let bounds = [shortest, longest].map(|bin| (bin as usize).checked_sub(1));
 
             let sketch;
@@ -51,7 +52,7 @@ impl SketchSum {
     fn push(&mut self, cell: &CellDurations<'_>, weight: u64) {
         let [shortest, longest] = cell.bounds.map(|bin| bin.map_or(0, |bin| bin as u64 + 1));
         for number in [weight, shortest, longest, cell.sketch.len() as u64] {
-            encode_varint(number, &mut self.parts);
+            push_varint(number, &mut self.parts);
         }
         self.parts.extend_from_slice(cell.sketch);
     }

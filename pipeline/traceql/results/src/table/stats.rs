@@ -6,7 +6,7 @@ use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_proto::internal::{Exemplar, PartialSeries};
 use vivace_traceql_syntax::ast::MetricsFunction;
 
-use crate::PackedSketch;
+use crate::{PackedSketch, quantile};
 
 /// Jobs return times as floats, which are exact only to this many nanoseconds.
 const TIME_STEP: u64 = 1000;
@@ -46,6 +46,23 @@ impl Stats {
 
     /// Adds other spans.
     pub fn add(&mut self, other: &Self) {
+        self.add_numbers(other);
+        self.sketch.add(&other.sketch);
+    }
+
+    /// The sum of some stats. It is not generic, so that it is compiled at the optimisation of this crate.
+    fn sum_of(parts: &[&Self]) -> Self {
+        let sketches: Vec<_> =
+            parts.iter().map(|part| &part.sketch).filter(|sketch| !sketch.is_empty()).collect();
+        let mut sum = Self { sketch: PackedSketch::sum_of(&sketches), ..Self::default() };
+        for part in parts {
+            sum.add_numbers(part);
+        }
+        sum
+    }
+
+    /// Adds all but the sketch.
+    fn add_numbers(&mut self, other: &Self) {
         self.count = self.count.saturating_add(other.count);
         self.variance += other.variance;
         self.extrapolated += other.extrapolated;
@@ -53,7 +70,6 @@ impl Stats {
         self.sum += other.sum;
         self.min = combine(self.min, other.min, f64::min);
         self.max = combine(self.max, other.max, f64::max);
-        self.sketch.add(&other.sketch);
 
         // The newer exemplar stays.
         if other.exemplar_time() > self.exemplar_time() {
@@ -74,6 +90,13 @@ impl Stats {
     /// Rounded durations, ascending, each with its number of spans.
     pub fn sketch(&self) -> impl Iterator<Item = (u64, u64)> + Clone {
         self.sketch.counts().map(|(duration, count)| (duration as u64, count))
+    }
+
+    /// The number of spans in its sketch, and their duration at each of some quantiles; NaN without any.
+    pub fn quantiles(&self, shares: &[f64]) -> (u64, Vec<f64>) {
+        let counts = Vec::from_iter(self.sketch.counts());
+        let spans = counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
+        (spans, shares.iter().map(|share| quantile(*share, counts.iter().copied())).collect())
     }
 
     /// The minimum of a time, to the microsecond.
@@ -136,11 +159,7 @@ pub(crate) fn rows_of(
 
 impl<'a> Sum<&'a Self> for Stats {
     fn sum<I: Iterator<Item = &'a Self>>(parts: I) -> Self {
-        let mut sum = Self::default();
-        for part in parts {
-            sum.add(part);
-        }
-        sum
+        Self::sum_of(&Vec::from_iter(parts))
     }
 }
 

@@ -65,7 +65,7 @@ impl StoredTuples {
 
             let stored = self.columns.get(..=position)?.iter().rposition(|column| !column.is_empty())?;
             if decoded[stored].is_none() {
-                let column = StoredColumn::decode(self.columns[stored].clone()).ok()?.into_column()?;
+                let column = StoredColumn::decode(&*self.columns[stored]).ok()?.into_column()?;
                 decoded[stored] = Some(Arc::new(column));
             }
             columns.push(decoded[stored].clone()?);

@@ -32,7 +32,9 @@ async fn with_two_days(seed: u64) -> (Bucket, [Arc<BlockMeta>; 2]) {
 #[tokio::test]
 async fn a_small_tenant_has_only_the_head() {
     let (bucket, _) = with_two_days(1).await;
-    let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states()).await.unwrap();
+    let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states(), Default::default())
+        .await
+        .unwrap();
     assert_eq!((catalog.files.len(), catalog.day_files.len()), (2, 0));
 }
 
@@ -80,7 +82,9 @@ async fn a_lost_day_file_is_stored_again_from_the_cache_and_otherwise_all_is_cou
 #[tokio::test]
 async fn a_redaction_spares_a_day_file_that_is_about_to_be_listed() {
     let (bucket, _) = with_two_days(4).await;
-    let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states()).await.unwrap();
+    let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states(), Default::default())
+        .await
+        .unwrap();
     let (_, day) = catalog.by_day().pop_first().unwrap();
 
     let id = DigestId::new(NOW, [1; 10]);

@@ -45,7 +45,9 @@ async fn every_catalog_agrees_with_the_ledger() {
 
         bucket.store.heal().await;
         bucket.clock.advance(Duration::from_hours(2));
-        let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states()).await.unwrap();
+        let catalog = count_all(&bucket.dependencies(), &bucket.tenant, &bucket.states(), Default::default())
+            .await
+            .unwrap();
         let (coverage, scanned) = bucket.check().await;
         assert!(scanned == 0 && coverage.lagging.is_empty(), "{coverage:?}");
         assert!(catalog.files.iter().all(|file| file.invalid.is_empty()));

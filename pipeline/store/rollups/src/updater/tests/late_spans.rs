@@ -118,7 +118,7 @@ async fn assert_ends_up_right(seed: u64, traffic: Traffic) -> u64 {
     let on_time = Bucket::new(seed);
     on_time.ingest(0, &Vec::from_iter(traffic.0.iter().map(|(_, span)| span.clone()))).await;
     on_time.clock.advance(Duration::from_hours(3));
-    count_all(&on_time.dependencies(), &on_time.tenant, &on_time.states()).await.unwrap();
+    count_all(&on_time.dependencies(), &on_time.tenant, &on_time.states(), Default::default()).await.unwrap();
 
     let bucket = Bucket::new(seed);
     let recounted = traffic.play(&bucket).await;
