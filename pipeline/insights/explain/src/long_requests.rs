@@ -23,7 +23,7 @@ struct Side {
 }
 
 /// Selects the long requests of both sides by their end, if they are most of what the window is to explain.
-/// Otherwise a single request of hours would make it read those hours.
+/// That reads as far back as the longest one began.
 pub(super) async fn select_by_end(
     scope: &Scope,
     question: &mut Question,
@@ -38,12 +38,18 @@ pub(super) async fn select_by_end(
     let requests = question.requests.clone().or_roots();
     let window = Side::of(scope, &requests, &question.range).await?;
     let Side { all, long, .. } = &window;
-    let is_of_long_requests = 2 * long.count > all.count
-        || 2 * long.errors > all.errors
-        || (about == Some(ChangeKind::Slower) && 2.0 * long.sum > all.sum);
+    if long.count == 0 {
+        return Ok(());
+    }
 
-    if is_of_long_requests {
-        let baseline = Side::of(scope, &requests, &baseline).await?;
+    let baseline = Side::of(scope, &requests, &baseline).await?;
+    // Steady long requests may be most of the time, and would drown a slowdown of the short ones in their noise.
+    let have_slowed = 2.0 * long.sum > all.sum && window.long_nanos() > 2.0 * baseline.long_nanos();
+
+    if 2 * long.count > all.count
+        || 2 * long.errors > all.errors
+        || (about == Some(ChangeKind::Slower) && have_slowed)
+    {
         (question.requests, question.range) = (window.requests, window.starts);
         (question.baseline_requests, question.baseline_range) =
             (Some(baseline.requests), Some(baseline.starts));
@@ -52,6 +58,11 @@ pub(super) async fn select_by_end(
 }
 
 impl Side {
+    /// The part of the mean duration that is due to long requests.
+    fn long_nanos(&self) -> f64 {
+        self.long.sum / self.all.count.max(1) as f64
+    }
+
     async fn of(scope: &Scope, requests: &RequestQuery, time: &Range<UnixNanos>) -> Result<Self, QueryError> {
         let nanos = time.start.0..time.end.0;
         let duration = Some(Intrinsic::Duration.into());

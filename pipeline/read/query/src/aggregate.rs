@@ -99,7 +99,7 @@ impl Engine {
     }
 
     /// Runs an aggregate whose time range is checked, for a caller whose query is admitted.
-    async fn groups_of(
+    pub(crate) async fn groups_of(
         &self,
         caller: &Caller,
         aggregate: Aggregate,

@@ -2,12 +2,13 @@
 //! Guarantee: search jobs are planned only from a [`Restricted`] query, and the mask is private to this crate, so no
 //! API and no analysis can leave it out.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 use vivace_compute::{ANY_SIZE, TenantContext};
-use vivace_model::{TenantId, UnixNanos};
+use vivace_model::{Partition, TenantId, UnixNanos};
 use vivace_traceql_evaluation::{LimitError, VisibleSpans};
 use vivace_traceql_syntax::ast::{Attribute, FieldExpr, Query};
 use vivace_traceql_syntax::compile_bytes;
@@ -33,6 +34,8 @@ pub struct Caller {
     pub(crate) max_age: Duration,
     /// The time of the answers to all its queries.
     pub(crate) as_of: Option<UnixNanos>,
+    /// The partitions that its searches do not read.
+    pub(crate) skipped_partitions: Arc<BTreeSet<Partition>>,
 }
 
 /// When a query began, and how long it may take.
@@ -63,6 +66,7 @@ impl Caller {
             dry_run: None,
             max_age: Duration::ZERO,
             as_of: None,
+            skipped_partitions: Arc::default(),
         }
     }
 

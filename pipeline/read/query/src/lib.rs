@@ -29,6 +29,7 @@ mod caller;
 mod complete_time;
 mod compute;
 mod config;
+mod empty_partitions;
 mod engine;
 mod error;
 mod federation;

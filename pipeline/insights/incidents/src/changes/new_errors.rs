@@ -187,7 +187,7 @@ async fn first_spans(scope: &Scope, kinds: &[ErrorKind]) -> Vec<FirstSpan> {
     let look_up_all = async {
         let repairs = scope.engine.repairs_fingerprint(&scope.caller)?;
         for kind in kinds {
-            let question = format!("{repairs} the first of {} at {}", kind.spans(), kind.time.start);
+            let question = format!("{repairs} the first of {} at {}", kind.spans, kind.time.start);
             spans.push(scope.remembering(&question, |part| first_span(part, kind)).await?);
         }
         Ok(())
@@ -206,7 +206,7 @@ async fn first_span(scope: Scope, kind: &ErrorKind) -> Result<FirstSpan, QueryEr
     let by: Vec<_> = environment.iter().chain([&version]).cloned().collect();
 
     let mut aggregate = scope.during(moment).aggregate();
-    let spans = aggregate.group(kind.failed_spans(), &by, Measures { exemplar: true, ..Measures::COUNT });
+    let spans = aggregate.group(kind.spans.clone(), &by, Measures { exemplar: true, ..Measures::COUNT });
 
     let read = move |groups: &Groups| {
         let Some(group) = groups.of(spans).next() else { return FirstSpan::default() };
@@ -261,7 +261,7 @@ fn describe(scope: &Scope, kind: &ErrorKind, first: FirstSpan) -> NewError {
         trace_id: first.trace_id,
         span_id: first.span_id,
         version: first.version,
-        query: scope.narrow(kind.spans()).to_string(),
+        query: scope.narrow(kind.spans.clone()).to_string(),
     }
 }
 

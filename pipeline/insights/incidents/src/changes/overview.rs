@@ -7,7 +7,7 @@ use std::future::ready;
 use vivace_api::changes::{Change, ChangeKind, Overview, Service, Trend, Version};
 use vivace_detector::Incident;
 use vivace_input::ENVIRONMENT_KEYS;
-use vivace_model::time_units::{DAY, SECOND};
+use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_model::{IndirectSort, UnixNanos};
 use vivace_query::{Groups, QueryError, compute};
 use vivace_summaries::Scope;
@@ -166,6 +166,11 @@ impl Shown {
 
     /// Gives deploys their curves, which saves a query for every few of them. Its series do not tell namesakes apart.
     fn draw(&self, scope: &Scope, deploys: &mut [Draft]) {
+        // Shorter steps would leave gaps in the curve of a quiet service.
+        if self.axis.step < MINUTE {
+            return;
+        }
+
         for Draft { change, .. } in deploys.iter_mut().filter(|deploy| deploy.change.namespace.is_none()) {
             if let Some(requests) = self.requests.get(&Name::of_text(&change.service)) {
                 change.curve = curve_of_deploy(scope, self.axis, requests);

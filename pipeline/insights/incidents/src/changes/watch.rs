@@ -183,7 +183,7 @@ impl Watch {
         let range = UnixNanos(0)..self.engine.now();
         let caller = self.engine.with_as_of(&self.caller, &range).await?;
         let scope = Scope::new(&self.engine, &caller, range).with_detection(self.detection.clone());
-        let scope = scope.extrapolating(true);
+        let mut scope = scope.extrapolating(true);
 
         // A read costs by its series and partitions, so late spans wait for the next minute.
         let last = self.last.as_ref().filter(|last| progress.as_ref() == Some(&last.progress));
@@ -196,6 +196,7 @@ impl Watch {
             self.next_rewind = 0;
         }
 
+        scope.caller = Box::pin(self.engine.without_empty_partitions(&scope.caller, &scope.range)).await?;
         let round = self.deepest_round(&scope, progress, answers).await?;
         self.last = Some(round.clone());
         Ok(round)

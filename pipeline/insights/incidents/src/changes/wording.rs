@@ -395,6 +395,8 @@ pub(super) fn figure(symptom: &Symptom) -> String {
         Signal::Tail => format!("slower in {} of its requests", percent(observed)),
         // Spans that took no time before have no factor.
         Signal::Slower if expected <= 1.0 => format!("{} slower", duration(observed as u64)),
+        // The detector goes by the logarithms of durations, so the mean may have fallen by chance.
+        Signal::Slower if factor <= 1.0 => "slower in typical requests".into(),
         Signal::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
         Signal::Slower => format!("{} times slower", number(factor)),
         Signal::Queue if is_overdue(symptom) => "over 2 min behind its queue".into(),
@@ -438,6 +440,11 @@ fn usual_level(symptom: &Symptom) -> String {
         }
         Signal::Errors => format!("The usual error rate is {usual_share}."),
         Signal::Refusals => format!("The usual share of refusals is {usual_share}."),
+        Signal::Slower if observed <= expected => format!(
+            "A few long requests hide that in the mean, which is {} against the usual {}.",
+            duration(observed as u64),
+            duration(expected as u64)
+        ),
         Signal::Slower => format!(
             "The mean rose from the usual {} to {}.",
             duration(expected as u64),

@@ -326,10 +326,19 @@ async fn a_harmless_version_is_explained_only_until_the_next_change() {
     let [slower, version] = list(&answer, "changes") else { panic!("{answer}") };
     assert_eq!(json!([slower["version"], version["summary"]]), json!([null, "orders runs version 2"]));
     assert_eq!(version["explain"]["end"], json!((slower["sinceMs"].as_u64().unwrap() / 1000).to_string()));
+}
 
-    let mut means: Vec<_> = list(version, "curve").iter().filter_map(Json::as_f64).collect();
-    means.dedup();
-    assert_eq!((means.first(), means.last()), (Some(&20e6), Some(&200e6)));
+#[tokio::test]
+async fn the_curve_of_a_deploy_has_the_mean_of_its_service_in_short_and_long_ranges() {
+    for length in [600 * S, 3600 * S] {
+        let caller = deployed_at(80).await;
+        let caller = Caller { range: caller.range.end - length..caller.range.end, ..caller };
+        let answer = caller.get("/api/changes?environment=production").await;
+
+        let [_, version] = list(&answer, "changes") else { panic!("{answer}") };
+        let means: Vec<_> = list(version, "curve").iter().filter_map(Json::as_f64).collect();
+        assert_eq!((means.first(), means.last()), (Some(&20e6), Some(&200e6)), "{version}");
+    }
 }
 
 /// A message each second, which has waited `wait(second)` milliseconds. A linked consumer begins a new trace.

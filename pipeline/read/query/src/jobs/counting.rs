@@ -166,7 +166,8 @@ impl Engine {
         }
 
         let mut partitions = Vec::new();
-        for state in view.partitions() {
+        let skipped = &query.caller.skipped_partitions;
+        for state in view.partitions().iter().filter(|state| !skipped.contains(&state.partition())) {
             match self.views.refused(state.partition()) {
                 None => partitions.push(PlannedPartition::new(state.clone(), &self.views)),
                 Some(error) => {

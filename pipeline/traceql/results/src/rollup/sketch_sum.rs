@@ -1,7 +1,7 @@
 //! The durations of several cells, for one step of a series.
 //!
 //! Adding two encoded sketches decodes both and encodes the result, and a step may get a cell from each of many pages.
-//! So cells are only appended, and added up once they are several times as large as the last sum.
+//! So cells are only appended, and added up once they have doubled.
 
 use super::Rollup;
 use super::bins::{Bins, CellDurations};
@@ -9,8 +9,6 @@ use crate::varint::{push_varint, take_varint};
 
 /// Parts are not added up for fewer bytes.
 const PENDING_BYTES: usize = 512;
-/// Nor until they have grown by this factor.
-const GROWTH: usize = 4;
 
 /// A list of parts. Each has four varints before its sketch: its weight, one more than the bin of each bound or 0, and
 /// the size of the sketch.
@@ -25,7 +23,7 @@ impl SketchSum {
     /// Adds each duration of the cell with this index `weight` times. The bins must be empty, and stay so.
     pub(super) fn add_cell(&mut self, rollup: &Rollup, index: usize, weight: u64, bins: &mut Bins) {
         self.push(&CellDurations::of(rollup, index), weight);
-        if self.parts.len() > GROWTH * self.summed_bytes + PENDING_BYTES {
+        if self.parts.len() > 2 * self.summed_bytes + PENDING_BYTES {
             self.add_up(bins);
         }
     }

@@ -10,9 +10,8 @@ use vivace_summaries::errors::{ReasonTexts, kind_id, origins, reason_conditions}
 use vivace_summaries::name::Name;
 use vivace_summaries::namesakes::ServiceKey;
 use vivace_summaries::timeline::Axis;
-use vivace_trace::roles::Outcome;
 use vivace_traceql_evaluation::LabelKey;
-use vivace_traceql_syntax::ast::{Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql_syntax::ast::Pipeline;
 
 use crate::changes::versions::{Presence, Versions};
 
@@ -39,8 +38,7 @@ pub(super) struct ErrorKind {
     pub(super) healed: u64,
     /// From the start of the first to the end of the last.
     pub(super) time: Range<u64>,
-    /// Its service and its reasons.
-    conditions: Vec<FieldExpr>,
+    pub(super) spans: Pipeline,
     axis: Axis,
     /// The count in each step of the axis that has errors, by its start.
     counts: BTreeMap<u64, u64>,
@@ -131,22 +129,10 @@ impl ErrorKind {
             count,
             healed: cells().map(|cell| cell.healed()).sum(),
             time: start..cells().map(|cell| cell.last_end).fold(start, u64::max),
-            conditions: [of_name].into_iter().chain(conditions).collect(),
+            spans: origins([of_name].into_iter().chain(conditions)),
             axis,
             counts,
         })
-    }
-
-    /// The spans in which its errors began.
-    pub(super) fn spans(&self) -> Pipeline {
-        origins(self.conditions.clone())
-    }
-
-    /// The same with the spans of its service that pass them on. Unlike origins, they are found without their traces.
-    pub(super) fn failed_spans(&self) -> Pipeline {
-        let has_failed = Intrinsic::OwnOutcome.equals(Outcome::Failed.name());
-        let has_thrown = Intrinsic::EventName.equals("exception");
-        Pipeline::filter(self.conditions.clone()).and(FieldExpr::any([has_failed, has_thrown]))
     }
 
     /// Whether it [`stands_out`]. It also drops the namespace of a service that has no namesake.

@@ -94,3 +94,24 @@ async fn a_gap_in_all_spans_blames_no_service_in_its_message_or_its_explanation(
     );
     assert_eq!(json!([why["culprits"], why["suspects"], why["findings"]]), json!([[], [], []]));
 }
+
+#[tokio::test]
+async fn spans_that_move_to_a_partition_without_blocks_are_no_silence() {
+    let requests = |minutes: Range<u64>| {
+        let numbers = minutes.start * 30 + 1..=minutes.end * 30;
+        of_service(
+            "orders",
+            numbers.map(|number| of_request(span(1, 0, 2, vec![]), number, number)).collect(),
+        )
+    };
+    let installation = Installation::new(vec![requests(15..HISTORY)], NOW.0 - 15 * MINUTE).await;
+    let mut watchers = [installation.watcher()];
+    let other = vivace_model::Partition(u32::from(home().0 == 0));
+
+    for minute in (0..15).rev() {
+        let resource_spans = vec![requests(minute..minute + 1)];
+        installation.caller.fixture.append(other, &[TracesData { resource_spans }]).await;
+        installation.watch(&mut watchers, 1).await;
+    }
+    assert_eq!(installation.states(), [""; 0]);
+}

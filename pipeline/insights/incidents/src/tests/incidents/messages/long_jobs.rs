@@ -128,6 +128,21 @@ async fn requests_that_hang_for_minutes_are_not_in_the_baseline_of_their_explana
 }
 
 #[tokio::test]
+async fn short_requests_that_slow_down_are_described_and_explained_beside_long_ones() {
+    let mut installation = with_jobs(|number| match number {
+        60 | 170.. if number.is_multiple_of(30) => (1500, None),
+        ..110 => (10, None),
+        _ => (1, None),
+    })
+    .await;
+
+    let incident = installation.listed(15).await.remove(0);
+    assert_eq!(incident["figure"], "slower in typical requests", "{incident}");
+    let why = installation.caller.explanation_of(&incident).await;
+    assert!(why["window"]["meanMs"].as_f64().unwrap() <= 10_000.0, "{why}");
+}
+
+#[tokio::test]
 async fn an_ignored_error_hides_no_outage_of_jobs_that_began_before_it() {
     let mut installation = with_jobs(|number| match number % 10 {
         0 => (3600, Some("timeout")),
