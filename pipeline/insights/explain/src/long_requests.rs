@@ -8,7 +8,7 @@ use vivace_api::changes::ChangeKind;
 use vivace_model::UnixNanos;
 use vivace_query::{Groups, Measures, QueryError, Stats, counts_within, ends_within};
 use vivace_summaries::Scope;
-use vivace_traceql_syntax::ast::Intrinsic;
+use vivace_traceql_syntax::ast::{Field, FieldExpr, Intrinsic};
 
 use super::question::Question;
 use super::request_query::RequestQuery;
@@ -22,8 +22,8 @@ struct Side {
     long: Stats,
 }
 
-/// Selects the long requests of both sides by their end, if they are most of what the window is to explain.
-/// That reads as far back as the longest one began.
+/// Selects the long requests of both sides by their end, if they are most of what the window is to explain. That reads
+/// as far back as the longest one began. If short requests have slowed down, it leaves the long ones out of both sides.
 pub(super) async fn select_by_end(
     scope: &Scope,
     question: &mut Question,
@@ -37,19 +37,16 @@ pub(super) async fn select_by_end(
 
     let requests = question.requests.clone().or_roots();
     let window = Side::of(scope, &requests, &question.range).await?;
+    let baseline = Side::of(scope, &requests, &baseline).await?;
     let Side { all, long, .. } = &window;
-    if long.count == 0 {
+    if long.count + baseline.long.count == 0 {
         return Ok(());
     }
 
-    let baseline = Side::of(scope, &requests, &baseline).await?;
-    // Steady long requests may be most of the time, and would drown a slowdown of the short ones in their noise.
-    let have_slowed = 2.0 * long.sum > all.sum && window.long_nanos() > 2.0 * baseline.long_nanos();
-
-    if 2 * long.count > all.count
-        || 2 * long.errors > all.errors
-        || (about == Some(ChangeKind::Slower) && have_slowed)
-    {
+    let is_about_time = about == Some(ChangeKind::Slower);
+    if is_about_time && have_short_ones_slowed(&window, &baseline) {
+        question.requests = requests.and(FieldExpr::Not(Box::new(Intrinsic::EndMinute.is_present())));
+    } else if is_about_time || 2 * long.count > all.count || 2 * long.errors > all.errors {
         (question.requests, question.range) = (window.requests, window.starts);
         (question.baseline_requests, question.baseline_range) =
             (Some(baseline.requests), Some(baseline.starts));
@@ -57,10 +54,34 @@ pub(super) async fn select_by_end(
     Ok(())
 }
 
+/// Whether short requests account for most of a slowdown. Like the detector, it goes by the logarithms of durations,
+/// because a few long requests move the mean by chance.
+fn have_short_ones_slowed(window: &Side, baseline: &Side) -> bool {
+    let has_short_ones = |side: &Side| side.long.count < side.all.count;
+    let short_rise = (1.0 - window.long_share()) * (window.short_log() - baseline.short_log());
+    let rise = window.log_mean() - baseline.log_mean();
+
+    has_short_ones(window) && has_short_ones(baseline) && 2.0 * short_rise > rise.max(0.0)
+}
+
+/// The logarithm of a mean duration; 0 without requests.
+fn log_of_mean(nanos: f64, requests: u64) -> f64 {
+    (nanos / requests.max(1) as f64).max(1.0).ln()
+}
+
 impl Side {
-    /// The part of the mean duration that is due to long requests.
-    fn long_nanos(&self) -> f64 {
-        self.long.sum / self.all.count.max(1) as f64
+    fn long_share(&self) -> f64 {
+        self.long.count as f64 / self.all.count.max(1) as f64
+    }
+
+    fn short_log(&self) -> f64 {
+        log_of_mean(self.all.sum - self.long.sum, self.all.count.saturating_sub(self.long.count))
+    }
+
+    /// The mean logarithm, as if all short requests took equally long, and all long ones, too.
+    fn log_mean(&self) -> f64 {
+        let long_log = log_of_mean(self.long.sum, self.long.count);
+        self.long_share().mul_add(long_log - self.short_log(), self.short_log())
     }
 
     async fn of(scope: &Scope, requests: &RequestQuery, time: &Range<UnixNanos>) -> Result<Self, QueryError> {

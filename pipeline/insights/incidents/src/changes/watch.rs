@@ -196,7 +196,11 @@ impl Watch {
             self.next_rewind = 0;
         }
 
-        scope.caller = Box::pin(self.engine.without_empty_partitions(&scope.caller, &scope.range)).await?;
+        match Box::pin(self.engine.without_empty_partitions(&scope.caller, &scope.range)).await {
+            // The round may still succeed with all partitions, for a shorter time.
+            Err(error) if is_too_large(&error) => {}
+            caller => scope.caller = caller?,
+        }
         let round = self.deepest_round(&scope, progress, answers).await?;
         self.last = Some(round.clone());
         Ok(round)

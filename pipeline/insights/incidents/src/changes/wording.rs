@@ -21,6 +21,9 @@ use crate::phrase::{Phrase, listed, phrase};
 
 /// The least factor of a slowdown that is written as a factor, not in percent.
 const TIMES_SLOWER_MIN: f64 = 2.0;
+/// The least factor by which a mean shows a slowdown. The detector goes by the logarithms of durations, so it also
+/// finds one that a few long requests hide.
+const MEAN_FACTOR_MIN: f64 = 1.1;
 /// The largest share of lost requests that is written. While some still come, it must not round to 100 %.
 const LOSS_SHARE_MAX: f64 = 0.99;
 /// The least usual share of requests that is written as a number. An expectation is never quite zero.
@@ -395,8 +398,7 @@ pub(super) fn figure(symptom: &Symptom) -> String {
         Signal::Tail => format!("slower in {} of its requests", percent(observed)),
         // Spans that took no time before have no factor.
         Signal::Slower if expected <= 1.0 => format!("{} slower", duration(observed as u64)),
-        // The detector goes by the logarithms of durations, so the mean may have fallen by chance.
-        Signal::Slower if factor <= 1.0 => "slower in typical requests".into(),
+        Signal::Slower if factor < MEAN_FACTOR_MIN => "slower in typical requests".into(),
         Signal::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
         Signal::Slower => format!("{} times slower", number(factor)),
         Signal::Queue if is_overdue(symptom) => "over 2 min behind its queue".into(),
@@ -440,7 +442,7 @@ fn usual_level(symptom: &Symptom) -> String {
         }
         Signal::Errors => format!("The usual error rate is {usual_share}."),
         Signal::Refusals => format!("The usual share of refusals is {usual_share}."),
-        Signal::Slower if observed <= expected => format!(
+        Signal::Slower if observed < MEAN_FACTOR_MIN * expected => format!(
             "A few long requests hide that in the mean, which is {} against the usual {}.",
             duration(observed as u64),
             duration(expected as u64)

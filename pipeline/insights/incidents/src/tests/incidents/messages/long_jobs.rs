@@ -140,6 +140,7 @@ async fn short_requests_that_slow_down_are_described_and_explained_beside_long_o
     assert_eq!(incident["figure"], "slower in typical requests", "{incident}");
     let why = installation.caller.explanation_of(&incident).await;
     assert!(why["window"]["meanMs"].as_f64().unwrap() <= 10_000.0, "{why}");
+    assert_eq!(why["baseline"]["meanMs"], 1000.0, "{why}");
 }
 
 #[tokio::test]
